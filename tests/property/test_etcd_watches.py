@@ -67,7 +67,7 @@ class Client(WatchCall):
     def write(self, parts: list[bytes], *, is_last: bool) -> None:
         super().write(parts, is_last=is_last)
         if pb.WatchResponse.FromString(self.messages[-1]).created:
-            self._compact_revisions.append(self._state.parts.compact_revision)
+            self._compact_revisions.append(self._state.compact_revision)
         self.window -= 1
         if not self.window:
             self.stall()

@@ -16,7 +16,7 @@ from sharedlogkv_replica.core.storage.store import Versioned
 from tests.support import virtual_time
 from tests.support.log.memory import MemoryBroker
 from tests.support.log.slow_log import BreakingLog
-from tests.support.replica.app import build_follower
+from tests.support.replica.app import build_replica
 
 KEYS = (b"a", b"b", b"c", b"d")
 COMPACTION_LAG_SECONDS = 10.0
@@ -29,7 +29,8 @@ class World:
         self.random = random
         self.broker = MemoryBroker(compaction_lag_seconds=COMPACTION_LAG_SECONDS)
         self.log = BreakingLog(self.broker, random)
-        self.follower = build_follower(self.log)
+        self.replica = build_replica(self.log)
+        self.follower = self.replica.follower
         self.states: dict[Position, dict[bytes, Versioned]] = {START: {}}
         self.revisions: dict[Position, Revision] = {}
         self.shown = START
@@ -92,7 +93,7 @@ async def run(seed: int) -> None:
     world = World(Random(seed))
     for _ in range(world.random.choice((0, 50))):  # the replica may start late, on a compacted log
         await world.step()
-    task = asyncio.create_task(world.follower.run())
+    task = asyncio.create_task(world.replica.keep_map())
     try:
         for _ in range(150):
             await world.step()

@@ -119,6 +119,7 @@ def describe_verified(replica: SteppedState) -> list[object]:
     del state["store"]["leases"]["orphans"]  # compaction removes the ends of leases
     state["store"]["_map"] = [(key, found[:2], is_found) for key, found, is_found in state["store"]["_map"][0]]
     names = ("store", "accounts", "urls", "restore", "ownership", "lost", "compact_revision", "term")
+    state |= state["parts"]
     return [*(state[name] for name in names), state["revisions"]["revision"], state["leaders"]["current_term"]]
 
 

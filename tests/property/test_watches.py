@@ -41,7 +41,7 @@ from tests.property.written_log import WrittenLog, origin_at
 from tests.support import virtual_time
 from tests.support.log.memory import MemoryBroker
 from tests.support.log.slow_log import BreakingLog
-from tests.support.replica.app import build_follower
+from tests.support.replica.app import build_replica
 
 SEEDS = st.integers(min_value=0, max_value=1 << 32)
 BOUNDS = (b"", b"a", b"a/1", b"a/1\0", b"a/2", b"a/3", b"a0", b"b", b"c")
@@ -76,12 +76,13 @@ class Replica:
     def __init__(self, world: "World") -> None:
         random = world.random
         self.log = BreakingLog(world.broker, Random(random.random()))
-        self.follower = build_follower(self.log)
+        replica = build_replica(self.log)
+        self.follower = replica.follower
         self._tombstone_seconds = world.tombstone_seconds
         self.history, self.watches = self.follower.state.recorder.history, self.follower.state.recorder.watches
         if not world.scenario.is_fault_free:
             self.history.limit_bytes = random.choice((2000, 10_000, DEFAULT_LIMIT_BYTES, DEFAULT_LIMIT_BYTES))
-        self.task = asyncio.create_task(self.follower.run())
+        self.task = asyncio.create_task(replica.keep_map())
 
     def reload_history(self) -> None:
         """Forget the history, and load it from a snapshot of itself. It must reach as far back as before."""

@@ -19,6 +19,7 @@ class Call:
         deadline: time at which the client gives up, in monotonic seconds; infinite if it has named none.
         is_counted: whether the call was counted towards its caller's rate.
         may_wait: set by the protocol during a step that it can repeat. Then the guard may raise `Undecided`.
+        has_waited_in_vain: True if the map has not caught up for this call, so that no refusal is final.
         check: the protocol's checks of the call's head, for `Guard.admit_again`. It sets `caller`, or logs and raises
             `AccessDenied`. None if the protocol checks only the credentials.
     """
@@ -29,6 +30,7 @@ class Call:
         "check",
         "deadline",
         "endpoint",
+        "has_waited_in_vain",
         "is_counted",
         "may_wait",
         "method",
@@ -42,7 +44,7 @@ class Call:
         self.session: Session | None = None
         self.caller: Caller | None = None
         self.deadline = math.inf
-        self.is_counted = self.may_wait = False
+        self.is_counted = self.may_wait = self.has_waited_in_vain = False
         self.check: Callable[[Call], None] | None = None
 
     @property

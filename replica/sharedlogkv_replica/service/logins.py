@@ -127,7 +127,9 @@ class Logins:
             raise NotReady("the log has lost a change of this user, and the leader has yet to write it again")
         unchecked = None if denial.user else next((each for each in logins if each.password is not None), None)
         if call.may_wait and (unchecked is not None or not self._replica.is_latest()):
-            raise Undecided(partial(self._begin_decision, unchecked, call.client_address))
+            raise Undecided(partial(self._begin_decision, unchecked, call))
+        if call.has_waited_in_vain:
+            raise NotReady("the replica can't catch up with the log, so it may not know the caller's newest rights")
 
     async def catch_up(self) -> None:
         """Wait until the map has all confirmed changes. Raises `NotReady`, and the errors of `ReadWaits.begin`."""
@@ -146,15 +148,17 @@ class Logins:
         client_key = self.hasher.recall(name, password, expected)
         return None if client_key is None else build_token(name, client_key)
 
-    def _begin_decision(self, login: Login | None, client: str) -> "asyncio.Future[None]":
-        return start_task(self._prepare_decision(login, client))
+    def _begin_decision(self, login: Login | None, call: Call) -> "asyncio.Future[None]":
+        return start_task(self._prepare_decision(login, call, call.client_address))
 
-    async def _prepare_decision(self, login: Login | None, client: str) -> None:
+    async def _prepare_decision(self, login: Login | None, call: Call, client: str) -> None:
+        call.has_waited_in_vain = False
         try:
             await self.catch_up()
         except ReplicaError:
             if not await self._check_password(login, client):  # like a token, a password works without the log
                 raise
+            call.has_waited_in_vain = True
         else:
             await self._check_password(login, client)
 

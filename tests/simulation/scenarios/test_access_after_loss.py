@@ -274,6 +274,17 @@ async def test_a_first_login_with_a_password_works_without_the_log(store):
             assert reply.status in statuses
 
 
+@with_users
+async def test_a_replica_that_cannot_catch_up_refuses_no_password_for_good(store):
+    root, *_ = await close_store(store)
+    _, follower = await find_roles(store)
+    await root.call("UserAdd", name="new", password=password_of("new"))
+    await asyncio.sleep(1)
+    with follower.cut_from_log():
+        await root.call("UserGrantRole", user="new", role="root")
+        assert await put_as(follower, "new") == 503
+
+
 @scenario(replicas=1, seeds=[1])
 async def test_numbers_out_of_range_break_neither_writes_nor_the_status(store):
     odd = {

@@ -50,7 +50,7 @@ def test_the_page_of_the_command_has_every_command_and_variable():
     page = read_page("cli.md")
     assert set(re.findall(r"^### slkv (.+)", page, re.MULTILINE)) >= {*COMMANDS, "serve", "check-kafka"}
     sources = "".join(path.read_text() for path in (REPOSITORY / "client/sharedlogkv/cli").rglob("*.py"))
-    variables = {*re.findall(r"SLKV_\w+[A-Z]\b", sources), *map(name_variable, StoreAccess._fields)}
+    variables = {*re.findall(r"SLKV_(?!REPLICA_)\w+[A-Z]\b", sources), *map(name_variable, StoreAccess._fields)}
     assert variables <= set(re.findall(r"SLKV_\w+", page))
 
 

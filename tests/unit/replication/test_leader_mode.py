@@ -126,6 +126,7 @@ def test_the_status_has_the_cause_of_a_failed_claim_until_a_claim_succeeds() -> 
 def test_a_hanging_barrier_does_not_delay_the_election() -> None:
     async def main() -> None:
         async with running(LogWithHangingAppends(MemoryBroker())) as replica:
+            await eventually(lambda: replica.readiness.ready, every_seconds=0)
             with pytest.raises(WaitTimeout):  # no replica leads yet, so the read needs a barrier
                 await replica.read_index(timeout_seconds=0.1)
             assert is_written(await replica.write(put(b"k", b"1")))
