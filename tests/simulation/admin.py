@@ -54,6 +54,11 @@ class Admin:
                 await self._call("RoleGrantPermission", name="lasting", perm=permission)
         if scene.settings.closure is Closure.AUTH_ENABLE or (scene.settings.closure is Closure.LATE and scene.losses):
             await self.enable_auth()
+        if (
+            Feature.LARGE_VALUES in scene.settings.features
+        ):  # a snapshot sends them first, and other keys change meanwhile
+            for key in [f"Large.{n}" for n in range(10) if b"Large.%d" % n not in scene.model.head.keys]:
+                await self.put(key, value=self._chance.randbytes(40_000).hex().encode())
         await self.put(SPOILED_KEY.decode())
         await self.await_replicas()
 
@@ -65,16 +70,16 @@ class Admin:
         await self.await_replicas()
         self._scene.is_closed = True
 
-    async def put(self, key: str, query: str = "") -> None:
+    async def put(self, key: str, query: str = "", *, value: bytes = b"value") -> None:
         """Write a key at any replica."""
         scene = self._scene
         if scene.settings.write_mode is WriteMode.READ_ONLY:
-            self._store.broker.append([Entry(key.encode(), b"value")])
+            self._store.broker.append([Entry(key.encode(), value)])
             return
         deadline = scene.now + RECOVERY_SECONDS
         while True:
             host = self._chance.choice(scene.hosts)
-            answer = await send_once(host, "PUT", f"/v1/kv/{key}{query}", body=b"value", timeout_seconds=3)
+            answer = await send_once(host, "PUT", f"/v1/kv/{key}{query}", body=value, timeout_seconds=3)
             if answer and answer.status == 204:
                 return
             assert scene.now < deadline, f"the store takes no write of {key}: {answer}"

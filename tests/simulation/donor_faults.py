@@ -51,6 +51,17 @@ async def donor_dies(nemesis, victim):
                     socket.reset()
 
 
+async def donor_is_slow(nemesis, victim):
+    """The snapshot is on its way for so long that the donor's map changes."""
+    slow, links = nemesis.store.world.network.slow, [(peer, victim.address) for peer in nemesis.peers(victim)]
+    slow |= dict.fromkeys(links, 10 * _SLOW_LINK_SECONDS)
+    victim.kill()
+    nemesis.start(victim)
+    await _wait(lambda: victim.is_ready)
+    for link in links:
+        slow.pop(link, None)
+
+
 async def donor_lies(nemesis, victim):
     """The donors change or omit a part of their snapshots, and give it a right checksum."""
     await _restart_beside(nemesis, victim, partial(_lying, chance=nemesis.chance))
@@ -134,4 +145,4 @@ def _of_earlier_release(replica):
         yield
 
 
-DONOR_FAULTS: Final = (donor_dies, donor_lies, donor_lags, donor_is_old)
+DONOR_FAULTS: Final = (donor_dies, donor_is_slow, donor_lies, donor_lags, donor_is_old)

@@ -73,7 +73,7 @@ class Nemesis:
             if self.chance.random() < 0.5:
                 self.store.broker.deliver_late()
             fault = self._choose_fault(faults)
-            if fault and (victim := self.choose_victim()):
+            if fault and (victim := self._choose_victim(fault)):
                 self.counts[fault.__name__] += 1
                 self.store.world.note(f"{fault.__name__} {victim.name}")
                 self.announce(victim.name)
@@ -84,20 +84,27 @@ class Nemesis:
     def _choose_fault(self, faults: Sequence[Breakage]) -> Breakage | None:
         """Return one of the faults that have been rarest so far. A run has each costly fault only once."""
         allowed = [each for each in faults if each not in _COSTLY or not self.counts[each.__name__]]
+        if not any(replica.has_term for replica in self.free_replicas):
+            allowed = [each for each in allowed if each not in _LEADER_FAULTS]
         allowed = [each for each in allowed or [kill] if not self.is_barred(each)]
         if fall_behind_compaction in allowed and self.counts.total() > 2:  # early, so that others overlap with it
             return fall_behind_compaction
-        return min(allowed, key=lambda each: self.counts[each.__name__] + self.chance.random(), default=None)
+
+        def rank(fault: Breakage) -> float:
+            return (self.counts[fault.__name__] + self.chance.random()) / (2 if fault in _LEADER_FAULTS else 1)
+
+        return min(allowed, key=rank, default=None)
 
     def announce(self, victim: str) -> None:
         """Tell the listeners that a fault begins."""
         for listener in self.listeners:
             listener(victim)
 
-    def choose_victim(self) -> Replica | None:
+    def _choose_victim(self, fault: Breakage) -> Replica | None:
         """Return a replica that no other fault holds, mostly the leader; None if there is none."""
         leaders = [replica for replica in self.free_replicas if replica.has_term]
-        candidates = leaders if leaders and self.chance.random() < _LEADER_SHARE else self.free_replicas
+        wants_leader = fault in _LEADER_FAULTS or self.chance.random() < _LEADER_SHARE
+        candidates = leaders if leaders and wants_leader else self.free_replicas
         return self.chance.choice(candidates) if candidates else None
 
     @property
@@ -239,22 +246,23 @@ async def spoil_value(nemesis: Nemesis, victim: Replica) -> None:
 async def _spoil(nemesis: Nemesis, victim: Replica, damage: Callable[[Map], None]) -> None:
     """Damage a map, and wait until no replica has a difference.
 
-    After missing offsets, a wrong leader looks like a damaged log if it has written no right digest, or has passed its
-    map on (ADR 41). So other faults go on meanwhile only if the log has no gap, and they make none.
+    A wrong leader looks like a damaged log if it has passed its map on, or has written no right digest since a missing
+    offset (ADR 41). So the faults that go on meanwhile start no replica, and leave no gap.
     """
     store = nemesis.store
 
     def do_all_match() -> bool:
         return all(each.is_ready and each.app.replica.state.digest_check.may_donate for each in store.replicas)
 
-    has_gap = len(store.broker.records) < store.broker.end or nemesis.counts[fall_behind_compaction.__name__]
-    nemesis.is_barred = lambda fault: bool(has_gap) or fault in (*_GAP_FAULTS, *MAP_FAULTS)
-    if has_gap:
-        await store.until(lambda: len(nemesis.free_replicas) == len(store.replicas) - 1, "the other faults to end")
-        end, check = store.broker.end, victim.app.replica.state.digest_check
-        await store.until(lambda: do_all_match() and check.matched_at >= end, "a new digest that all maps match")
-    await store.until(lambda: victim.is_ready, "the victim to be Ready")
+    nemesis.is_barred = lambda _: True
+    await store.until(lambda: len(nemesis.free_replicas) == len(store.replicas) - 1, "the other faults to end")
+    end = store.broker.end
+    await store.until(
+        lambda: do_all_match() and victim.app.replica.state.digest_check.matched_at >= end, "a new digest"
+    )
+    nemesis.is_barred = lambda fault: fault not in _BESIDE_WRONG_MAPS
     damage(victim.app.replica.store)
+    store.world.note(f"the {'leader' if victim.has_term else 'follower'}'s map is spoiled")
     await asyncio.sleep(3)
     victim.process.create_task(recount_once(victim.app.replica.state))  # it would come within minutes
     await asyncio.sleep(1)
@@ -305,8 +313,6 @@ async def overtake(nemesis: Nemesis, victim: Replica) -> None:
     3. From the claim on, the victim gets no packets, so it does not learn of the claim.
     """
     broker, slow, peers = nemesis.store.broker, nemesis.store.world.network.slow, nemesis.peers(victim)
-    if not victim.has_term:
-        return
     epochs = broker.epochs
     slow |= {(peer, BROKER_HOST): _OVERTAKE_SECONDS for peer in peers}
     with victim.paused(), suppress(AssertionError):
@@ -327,13 +333,12 @@ async def overtake(nemesis: Nemesis, victim: Replica) -> None:
 async def lose_answers(nemesis: Nemesis, victim: Replica) -> None:
     """The leader carries out forwarded writes, and dies before its answers leave. No leader follows in time."""
     peers = nemesis.peers(victim)
-    if not victim.has_term:
-        return
-    with nemesis.cut([(peer, BROKER_HOST) for peer in peers]):
-        with nemesis.cut([(BROKER_HOST, victim.address)]):
-            await asyncio.sleep(0.1)
-            victim.kill()
-        await asyncio.sleep(float(victim.options["write-timeout-seconds"]) + 0.5)
+    with nemesis.cut([(host, peer) for host in (victim.address, BROKER_HOST) for peer in peers]):
+        await asyncio.sleep(0.2)
+        for socket in list(victim.process.sockets):
+            socket.other.reset()
+        victim.kill()
+        await asyncio.sleep(float(victim.options["write-timeout-seconds"]) + 0.3)
     nemesis.start(victim)
 
 
@@ -405,6 +410,7 @@ FAULTS: Final[tuple[Breakage, ...]] = (
     *(compact, compact_and_kill, lose_appends, break_broker, forget_producer, abort_foreign_transaction),
 )
 MAP_FAULTS: Final[tuple[Breakage, ...]] = (spoil_digest, spoil_value)
-_GAP_FAULTS: Final = (compact, compact_and_kill, fall_behind_compaction, abort_foreign_transaction)
+_LEADER_FAULTS: Final = (overtake, lose_answers, transfer)
+_BESIDE_WRONG_MAPS: Final = (pause, transfer, cut_peers, cut_log, isolate, slow_down, reset_connections, lose_appends)
 _COSTLY: Final = (fall_behind_compaction, *MAP_FAULTS)
 """The first takes long. After several wrong maps, a replica gives up repairs for a day."""

@@ -56,6 +56,6 @@ def _estimate_misses(outcomes: Sequence[Outcome]) -> float:
     """Return the expected number of goals that these seeds miss with other timings."""
 
     def miss_chance(goal: str, count: int) -> float:
-        return 0.02 if count and goal in DRAWN else max(0.15, 0.5**count)
+        return 0.05 if count and goal in DRAWN else max(0.15, 0.5**count)
 
     return sum(math.prod(miss_chance(goal, each.counts.get(goal, 0)) for each in outcomes) for goal in GOALS)

@@ -4,7 +4,7 @@
 2. Apart from a lost tail, no acknowledged key leaves the last running replica that has it, unless a person has accepted
    the loss.
 3. An incomplete replica writes nothing as the leader while a complete replica runs undisturbed.
-4. No replica raises an alarm without its fault.
+4. No replica raises an alarm without its fault, nor rejects a snapshot as wrong.
 5. A closed store serves no anonymous client.
 
 `model.py` checks that no revision gets two meanings.
@@ -12,20 +12,31 @@
 
 import asyncio
 import json
+import math
 from collections.abc import Sequence
 from typing import Final
 
 from sharedlogkv_replica.core.keys import is_user_key
 from sharedlogkv_replica.core.records import LogRecord
 from tests.chaos.http_client import ADMIN_PORT
-from tests.simulation.faults import break_broker, fall_behind_compaction, spoil_digest, spoil_value, stop_writes
+from tests.simulation.donor_faults import donor_lies
+from tests.simulation.faults import (
+    MAP_FAULTS,
+    break_broker,
+    fall_behind_compaction,
+    spoil_digest,
+    spoil_value,
+    stop_writes,
+)
 from tests.simulation.model import Stored, replay_keys
-from tests.simulation.rare_states import Rare
+from tests.simulation.rare_states import Rare, find_logged_state
 from tests.simulation.scene import Scene, has_map, send_once
+from tests.simulation.settings import Feature
 from tests.simulation.store import Replica
 from tests.simulation.world.network import HostProcess
 
 _LOOK_SECONDS: Final = 0.1
+_LIE_SECONDS: Final = 15.0  # from the beginning of `donor_lies` until its snapshot is rejected
 _ASK_SECONDS: Final = 1.5
 _ALARMS_OF_FAULTS: Final = {
     break_broker: {"WritesRefused"},
@@ -49,6 +60,8 @@ class Invariants:
         self._endangered: dict[bytes, Stored] = {}  # the keys that a replay would not give back
         self._holders: dict[bytes, list[HostProcess]] = {}  # of each such key, at the last look
         self._term = 0
+        self._known_messages = 0
+        self._lied_at = -math.inf
         scene.model.listeners.append(self._check_batch)
 
     def guard_lost_keys(self, remaining: Sequence[LogRecord]) -> None:
@@ -71,10 +84,24 @@ class Invariants:
         while True:
             await asyncio.sleep(_LOOK_SECONDS)
             self._check_last_copies()
+            self._check_messages()
             scene.reach(Rare.TWO_LEADERS, when=sum(replica.has_term for replica in scene.replicas) > 1)
             for replica in scene.replicas:
                 if replica.is_ready and replica.name not in scene.incomplete:
                     self._check_map(replica)
+
+    def _check_messages(self) -> None:
+        """Check invariant 4 for alarms that end by themselves. A replay would hide a bug in the snapshots."""
+        scene = self._scene
+        messages, self._known_messages = scene.world.messages[self._known_messages :], len(scene.world.messages)
+        if scene.damage or any(scene.nemesis.counts[fault.__name__] for fault in MAP_FAULTS):
+            return
+        for message in messages:
+            if message.text.startswith(donor_lies.__name__):
+                self._lied_at = message.at
+            state, may_be_wrong = find_logged_state(message), scene.keeper or message.at < self._lied_at + _LIE_SECONDS
+            if state is Rare.WRONG_MAP or (state is Rare.WRONG_SNAPSHOT and not may_be_wrong):
+                scene.breach(f"a false alarm: {message}")
 
     def _check_map(self, replica: Replica) -> None:
         scene = self._scene
@@ -102,6 +129,9 @@ class Invariants:
             self._endangered.pop(key, None)
         if not keys or scene.model.header is None:
             return
+        if Feature.LARGE_VALUES in scene.settings.features:
+            is_sending = any(each.app and each.app.replica.state.open_snapshots for each in scene.replicas)
+            scene.reach(Rare.WRITE_DURING_SNAPSHOT, when=is_sending)
         is_new_term, self._term = scene.model.header.term != self._term, scene.model.header.term
         if scene.damage is None or not is_new_term:
             return
@@ -125,6 +155,8 @@ class Invariants:
         allowed_before, counts = set(self.allowed_alarms), self._scene.nemesis.counts
         alarms = await read_alarms(replica) or set()
         of_faults = [each for fault, each in _ALARMS_OF_FAULTS.items() if counts[fault.__name__] and not is_calm]
+        if not is_calm:
+            alarms.discard("LeaderUnreachable")  # most faults justify it
         for alarm in sorted(alarms.difference(allowed_before, self.allowed_alarms, *of_faults)):
             self._scene.breach(f"{replica.name} raises a false alarm: {alarm}")
 

@@ -186,6 +186,10 @@ class Losses:
         scene, broker, nemesis = self._scene, self._broker, self._nemesis
         start, closes = broker.end, scene.settings.closure is Closure.LATE and not scene.is_closed
         fates = self._choose_fates(must_all_know=loss is Loss.EMPTIED or (closes and loss is Loss.TAIL))
+        others = [replica for replica in scene.replicas if replica is not scene.keeper]
+        has_straggler = loss is Loss.TAIL and others and self._chance.random() < 0.5
+        if has_straggler:  # it keeps the lost tail until after the skip
+            fates |= {scene.keeper: _Fate.NONE, others[0]: _Fate.CUT_LOG}
         if closes:
             scene.reach(Rare.LOST_AUTH_ENABLE, when=loss in (Loss.TAIL, Loss.BEGINNING, Loss.MIDDLE))
             self._clients.stop()  # the leader would refuse the writes that the open store has taken
@@ -194,7 +198,7 @@ class Losses:
         with ExitStack() as stack:
             for replica in [replica for replica, fate in fates.items() if fate is _Fate.BEHIND]:
                 stack.enter_context(replica.cut_from_log())
-            end = await self._write_doomed_records()
+            end = await self._write_doomed_records(5 if has_straggler else self._chance.choice((0, 1, 3)))
             scene.world.note(f"{loss}: offsets {start} to {end}; the keeper is {scene.keeper.name}")
             if self._chance.random() < 0.5:
                 broker.fault = Fault.UNREACHABLE
@@ -206,7 +210,11 @@ class Losses:
             scene.losses += 1
             yield start, end
             broker.fault = None
-            await asyncio.sleep(self._chance.choice((0.5, 4, 8, 8)))
+            if has_straggler:
+                await self._store.until(lambda: not scene.model.states[-1].is_lost, "the skip")
+                await self._await_keeper()
+                await self._ask_stale_replicas()
+            await asyncio.sleep(1 if has_straggler else self._chance.choice((0.5, 4, 8)))
             await self._ask_stale_replicas()
 
     def _choose_fates(self, *, must_all_know: bool) -> dict[Replica, _Fate]:
@@ -233,12 +241,12 @@ class Losses:
                 replica.kill()
                 nemesis.start(replica)
 
-    async def _write_doomed_records(self) -> Position:
-        """Write the marker and a lease, and return the offset after them. A key of this lease follows."""
+    async def _write_doomed_records(self, seconds: float) -> Position:
+        """Write the marker, and a lease after `seconds`. Return the next offset. A key of this lease follows."""
         scene = self._scene
         self._marker = f"marker.{scene.losses}"
         await self._admin.put(self._marker)
-        await asyncio.sleep(self._chance.choice((0, 1, 3)))
+        await asyncio.sleep(seconds)
         if scene.settings.has_leader:
             await self._admin.put("session.first", "?ttl=30")
         end = self._broker.end
@@ -249,7 +257,9 @@ class Losses:
 
     async def _await_keeper(self) -> None:
         end, keeper = self._broker.end, self._scene.keeper
-        await self._store.until(lambda: keeper.app.replica.position >= end, "the keeper to read the log")
+        await self._store.until(
+            lambda: keeper.is_ready and keeper.app.replica.position >= end, "the keeper to read the log"
+        )
 
     def _choose_earlier(self, start: Position) -> Position:
         """Return `start`, or the beginning of an earlier batch."""
@@ -273,7 +283,7 @@ class Losses:
             is_stale = replica.is_ready and model.at(replica.app.replica.revision).is_lost
             if is_stale and not model.states[-1].is_lost and not replica.process.is_paused:
                 scene.reach(Rare.STALE_AFTER_SKIP)
-                await self._clients.ranges.list_at(replica)
+                await self._clients.ranges.list_at(replica, floor=model.at(scene.keeper.app.replica.revision))
 
     async def _add_newcomer(self) -> Replica:
         newcomer = self._store.add_replica()

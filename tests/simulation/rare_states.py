@@ -46,9 +46,10 @@ class Rare(enum.StrEnum):
 
     PEER_START = "a replica starts from a peer"
     INTERRUPTED_SNAPSHOT = "a snapshot is interrupted"
+    WRITE_DURING_SNAPSHOT = "keys change while a donor sends a snapshot in several parts"
     WRONG_SNAPSHOT = "a wrong snapshot is rejected"
     WRONG_MAP = "a replica finds that its map differs"
-    WRONG_LEADER = "a leader with a wrong map hands over"
+    WRONG_LEADER = "a leader has a wrong map"
 
     STALE_AFTER_SKIP = "a replica still has a lost tail after the skip"
     UNAWARE_REPLICA = "a replica has not seen the lost tail"
@@ -66,10 +67,17 @@ JUDGED: Final = (
 )
 """The inputs of the chaos run's checks."""
 
-DRAWN: Final = (*(mode.value for mode in WriteMode), *Loss)
-"""The goals that follow from a seed's settings alone. So one seed is enough for each."""
+_DRAWN_STATES: Final = (
+    Rare.LOST_AUTH_ENABLE,
+    Rare.UNAWARE_REPLICA,
+    Rare.NO_COMPLETE_REPLICA,
+    Rare.TWO_LOSSES,
+    Rare.ACCEPTED_DAMAGE,
+)
+DRAWN: Final = (*(mode.value for mode in WriteMode), *Loss, *_DRAWN_STATES)
+"""The goals that follow from a seed's draws, whatever the timing. So one seed is enough for each."""
 
-GOALS: Final = (*Rare, *JUDGED, *DRAWN, *(fault.__name__ for fault in (*FAULTS, *DONOR_FAULTS, *MAP_FAULTS)))
+GOALS: Final = sorted({*Rare, *JUDGED, *DRAWN, *(fault.__name__ for fault in (*FAULTS, *DONOR_FAULTS, *MAP_FAULTS))})
 """All that the fixed seeds must reach."""
 
 _GIVEN_UP: Final = "a start from a peer was given up"
@@ -80,12 +88,17 @@ _MESSAGES: Final = {
     "started from a peer": Rare.PEER_START,
     f"{_GIVEN_UP}: interrupted": Rare.INTERRUPTED_SNAPSHOT,
     f"{_GIVEN_UP}: differs": Rare.WRONG_SNAPSHOT,
+    f"{_GIVEN_UP}: damaged": Rare.WRONG_SNAPSHOT,
+    "the leader's map is spoiled": Rare.WRONG_LEADER,
     "the map differs": Rare.WRONG_MAP,
-    "handed over, because this leader's map may be wrong": Rare.WRONG_LEADER,
 }
 
 
 def count_logged_states(messages: Iterable[Message]) -> Counter[str]:
-    """Return the rare states that the replicas have logged."""
-    texts = (f"{each.text}: {each.fields['reason']}" if each.text == _GIVEN_UP else each.text for each in messages)
-    return Counter(_MESSAGES[text] for text in texts if text in _MESSAGES)
+    """Return the rare states that the messages show."""
+    return Counter(filter(None, map(find_logged_state, messages)))
+
+
+def find_logged_state(message: Message) -> Rare | None:
+    """Return the rare state that a message shows; None if there is none."""
+    return _MESSAGES.get(f"{_GIVEN_UP}: {message.fields['reason']}" if message.text == _GIVEN_UP else message.text)

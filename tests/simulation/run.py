@@ -16,7 +16,6 @@ from typing import Any
 from tests.chaos.nemesis_runner import Report
 from tests.simulation.admin import Admin, write_access_file
 from tests.simulation.clients.lasting import LastingClients
-from tests.simulation.faults import spoil_value
 from tests.simulation.final_checks import check_final_state
 from tests.simulation.invariants import Invariants
 from tests.simulation.losses import Losses
@@ -84,7 +83,7 @@ def simulate(seed: int, parent: Path, **changes: Any) -> Outcome:
         seed=seed,
         settings=settings,
         folder=folder,
-        breaches=_list_failures(world) + report.breaches,
+        breaches=world.failures + report.breaches,
         counts=counts + count_logged_states(world.messages),
         seconds=world.scheduler.now,
         cpu_seconds=_read_cpu_seconds() - began_at,
@@ -134,14 +133,9 @@ def _build_store(world: World, settings: Settings, folder: Path) -> Store:
     )
     store.set_options({"access-file": write_access_file(settings, folder), "topic-id": store.broker.log_id})
     store.access_token, appends = ADMIN_TOKEN, world.chance("appends")
+    store.broker.shows_only_durable_records = not settings.is_old_broker
     store.broker.draw_write_seconds = lambda: settings.append_seconds * appends.lognormvariate(0, 0.5)
     return store
-
-
-def _list_failures(world: World) -> list[str]:
-    """Return the crashes and logged errors. A donor with a spoiled value justifies one of these errors."""
-    is_spoiled = any(message.text.startswith(spoil_value.__name__) for message in world.messages)
-    return [each for each in world.failures if not (is_spoiled and "the history from the donor is wrong" in each)]
 
 
 def _read_cpu_seconds() -> float:

@@ -29,6 +29,7 @@ class Feature(enum.StrEnum):
     RETRIES = "retries"
     USERS = "users"
     QUOTAS = "quotas"
+    LARGE_VALUES = "large values"
 
 
 class Closure(enum.StrEnum):
@@ -79,6 +80,7 @@ class Settings:
         fault_seconds: time with faults in each round.
         nemeses: number of faults at the same time.
         append_seconds: median time that the broker needs to write a batch.
+        is_old_broker: True if the broker says that it may show records that are not durable, as Kafka before 3.7.
     """
 
     write_mode: WriteMode
@@ -97,6 +99,7 @@ class Settings:
     fault_seconds: float
     nemeses: int
     append_seconds: float
+    is_old_broker: bool
 
     @classmethod
     def choose(cls, chance: random.Random) -> Self:
@@ -107,13 +110,13 @@ class Settings:
 
         [write_mode] = chance.choices(list(_MODE_WEIGHTS), list(_MODE_WEIGHTS.values()))
         has_leader, replicas = write_mode is WriteMode.LEADER, chance.choice((1, 2, 2, 2, 2, 3, 3, 3, 3, 4))
-        features = some(Feature, 0.6) if has_leader else ()
+        features = some(Feature, 0.7) if has_leader else ()
         losses = chance.choices(
             _LOSSES if has_leader else _LOSSES_WITHOUT_LEADER, k=chance.choice((0, 0, 0, 1, 1, 2, 2, 3))
         )
         closures = [Closure.NONE, Closure.FILE]
         if Feature.USERS in features:
-            closures = [Closure.FILE, Closure.AUTH_ENABLE, Closure.LATE if losses else Closure.AUTH_ENABLE]
+            closures = [Closure.FILE, Closure.AUTH_ENABLE, *[Closure.LATE] * bool(losses)]
         has_time = not losses or chance.random() < 0.2
         fitting = [fault for fault in FAULTS if has_time or fault is not fall_behind_compaction]
         faults = some(fitting, chance.choice((0.25, 0.6))) or (kill,)
@@ -138,6 +141,7 @@ class Settings:
             fault_seconds=8 if losses else 45,
             nemeses=chance.choice((1, 2, 2, 3)),
             append_seconds=0.3 if is_slow else 0.0,
+            is_old_broker=chance.random() < 0.2,
         )
 
     @property

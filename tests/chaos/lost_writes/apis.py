@@ -41,8 +41,8 @@ class Api(Protocol):
     async def list(self, *, is_linearizable: bool, prefix: str = "") -> Listing:
         """Return all keys with the prefix."""
 
-    def watch(self, after: int, *, prefix: str = "") -> AsyncGenerator[Line, None]:
-        """Yield the changes of the keys with the prefix after a revision, until `Unavailable` or `HistoryGone`."""
+    def watch(self, after: int, *, prefix: str = "", is_key: bool = False) -> AsyncGenerator[Line, None]:
+        """Yield the changes of a prefix, or of this one key, after a revision, until `Unavailable` or `HistoryGone`."""
 
     async def aclose(self) -> None:
         """Close the connection."""
@@ -70,8 +70,8 @@ class HttpApi:
         state = {item["key"]: Change(item["version"], item["key"], item["value"]) for item in page["items"]}
         return Listing(self.name, page["revision"], state)
 
-    async def watch(self, after: int, *, prefix: str = "") -> AsyncGenerator[Line, None]:
-        target = f"/v1/watch?from={after}&progress=1s&consistency=eventual&prefix={prefix}"
+    async def watch(self, after: int, *, prefix: str = "", is_key: bool = False) -> AsyncGenerator[Line, None]:
+        target = f"/v1/watch?from={after}&progress=1s&consistency=eventual&{'key' if is_key else 'prefix'}={prefix}"
         with self._translating_errors():
             async with stream_lines(
                 self._host, target, silence_seconds=_TIMEOUT_SECONDS, access_token=self._access_token
@@ -135,10 +135,9 @@ class EtcdApi:
         response = await self._call("Range", request, pb.RangeResponse)
         return Listing(self.name, response.header.revision, {put.key: put for put in map(_parse_change, response.kvs)})
 
-    async def watch(self, after: int, *, prefix: str = "") -> AsyncGenerator[Line, None]:
-        request = pb.WatchRequest(
-            create_request={**build_range(prefix), "start_revision": after + 1, "progress_notify": True}
-        )
+    async def watch(self, after: int, *, prefix: str = "", is_key: bool = False) -> AsyncGenerator[Line, None]:
+        keys = {"key": prefix.encode()} if is_key else build_range(prefix)
+        request = pb.WatchRequest(create_request={**keys, "start_revision": after + 1, "progress_notify": True})
         async with aclosing(self._watch(request)) as responses:
             async for response in responses:
                 if response.compact_revision:

@@ -58,15 +58,15 @@ class Ranges:
                         break
                     await asyncio.sleep(0.2)
 
-    async def list_at(self, replica: Replica, *, is_linearizable: bool = True) -> None:
-        """List all ranges once."""
+    async def list_at(self, replica: Replica, *, is_linearizable: bool = True, floor: State | None = None) -> None:
+        """List all ranges once. `floor` is a state that another replica shows already."""
         known = len(self._acknowledged)
         with suppress(Unavailable):
             async with self._connect(replica) as api:
                 listing = await api.list(is_linearizable=is_linearizable, prefix=_ALL)
-            floor = max(state.revision for state in self._acknowledged[:known] if not state.is_lost)
-            if is_linearizable and listing.revision < floor:
-                self._scene.breach(f"a linearizable list of {api.name} at {listing.revision} lacks revision {floor}")
+            least = max(each.revision for each in (*self._acknowledged[:known], floor) if each and not each.is_lost)
+            if is_linearizable and listing.revision < least:
+                self._scene.breach(f"a linearizable list of {api.name} at {listing.revision} lacks revision {least}")
             is_true = listing.state == _select(self._model.at(listing.revision), _ALL)
             if not is_true and not self._scene.may_lack_data(replica):
                 self._scene.breach(f"a list of {api.name} is wrong for revision {listing.revision}")
@@ -123,6 +123,7 @@ class Ranges:
         chance = self._chance
         while True:
             replica, prefix = await self._pause_and_choose(0.4), chance.choice(_PREFIXES[1:])
+            prefix += chance.choice(("", "", "0"))  # the latter is a single key
             changed = [state for state in self._acknowledged if state.parent and _has_changes(state, prefix)]
             starts = [chance.choice(self._model.states[1:])]
             for state in changed[-2:] + changed[-1:] * 2:
@@ -135,7 +136,10 @@ class Ranges:
         scene, until, state = self._scene, self._scene.now + seconds, start
         is_old = replica.is_ready and start.revision < replica.app.replica.history.oldest_revision
         try:
-            async with self._connect(replica) as api, aclosing(api.watch(start.revision, prefix=prefix)) as lines:
+            async with (
+                self._connect(replica) as api,
+                aclosing(api.watch(start.revision, prefix=prefix, is_key=prefix.endswith("0"))) as lines,
+            ):
                 async for line in lines:
                     if line.changes or line.revision > state.revision:
                         before, state = state, self._model.at(line.revision)

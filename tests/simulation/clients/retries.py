@@ -57,9 +57,10 @@ class Retries:
         self._tasks = None
         await asyncio.gather(*tasks)
 
-    def on_fault(self, _: str) -> None:
-        """Send a new write to each replica."""
-        for host in self._scene.hosts:
+    def on_fault(self, victim: str) -> None:
+        """Send a new write to each replica, and a further one that the victim may get from a peer."""
+        hosts = self._scene.hosts
+        for host in (*hosts, hosts[hosts.index(victim) - 1]):
             self._start(self._write(host))
 
     def on_claim(self, claimant: str) -> None:
@@ -94,7 +95,7 @@ class Retries:
             self._start(self._attempt(write, chance.choice(scene.hosts)))
         await self._attempt(write, host)
         has_leader = any(replica.has_term for replica in scene.replicas)
-        scene.reach(Rare.WRITTEN_WITHOUT_LEADER, when=write.statuses == [504] and write.revisions and not has_leader)
+        scene.reach(Rare.WRITTEN_WITHOUT_LEADER, when=write.statuses[-1] == 504 and write.revisions and not has_leader)
         scene.reach(Rare.REFUSED_WRITE, when=write.statuses == [503])
         if 412 in write.statuses:  # let the condition hold for the retry
             await send_once(host, "DELETE", f"/v1/kv/{write.key}")
