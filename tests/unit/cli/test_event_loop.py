@@ -100,3 +100,14 @@ def test_a_signal_in_a_finalizer_is_not_lost() -> None:
 
     with pytest.raises(Signalled):
         run_until_signalled(collect())
+
+
+def test_a_signal_during_the_start_of_a_subprocess_ends_the_command() -> None:
+    async def start() -> None:
+        loop = asyncio.get_running_loop()
+        loop.call_later(30, sys.exit, "the start of the subprocess still waits")
+        loop.call_soon(raise_signalled, signal.SIGTERM)
+        await asyncio.create_subprocess_exec("sleep", "60", stdout=asyncio.subprocess.PIPE)
+
+    with pytest.raises(Signalled):
+        run_until_signalled(start())

@@ -38,11 +38,27 @@ def run_until_signalled(command: Coroutine[object, None, None]) -> None:
             for number in numbers:
                 loop.add_signal_handler(number, lambda: None)  # Makes the signal wake a loop that is about to sleep.
                 signal.signal(number, partial(_interrupt, loop))
-            runner.run(command)
+            try:
+                runner.run(command)
+            finally:
+                _end_tasks_beside_a_starting_process(loop)
     finally:
         sys.unraisablehook = report_unraisable
         for number in numbers:
             signal.signal(number, raise_signalled)
+
+
+def _end_tasks_beside_a_starting_process(loop: asyncio.AbstractEventLoop) -> None:
+    """Cancel all tasks but those that connect the pipes of a new subprocess, if there are any.
+
+    The runner would cancel these too. `create_subprocess_exec` would then wait forever for the pipes to close.
+    """
+    tasks = asyncio.all_tasks(loop)
+    connecting = {task for task in tasks if getattr(task.get_coro(), "__name__", "") == "_connect_pipes"}
+    if connecting:
+        for task in tasks - connecting:
+            task.cancel()
+        loop.run_until_complete(asyncio.gather(*tasks, return_exceptions=True))
 
 
 def _interrupt(loop: asyncio.AbstractEventLoop, number: int, frame: FrameType | None) -> None:
