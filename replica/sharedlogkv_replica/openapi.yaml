@@ -1371,6 +1371,7 @@ components:
         keys: {type: integer, minimum: 0}
         time: {description: By the replica's clock., type: string, format: date-time}
         problem: {description: "The reason of a warning that the store may lack keys, or empty.", type: string}
+        position: {description: The next offset that the replica applies., type: integer}
         replica: {description: "The replica that has answered. The pages name it too.", type: string}
         map:
           type: object

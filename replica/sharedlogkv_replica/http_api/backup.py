@@ -9,7 +9,7 @@ import msgspec
 import orjson
 
 from sharedlogkv_replica.aio import clock
-from sharedlogkv_replica.core.access.accounts import Accounts
+from sharedlogkv_replica.core.access.accounts import AccountsCopy
 from sharedlogkv_replica.http_api import leases, listing, read_options
 from sharedlogkv_replica.http_api.backup_items import RoleJson, UserJson, describe_lease, describe_whole_item
 from sharedlogkv_replica.http_api.items import JSON_TYPE, JsonObject, add_origin
@@ -63,18 +63,19 @@ class BackupEndpoints:
             origin = {"store": restore.backup_store, "id": restore.backup_id, "revision": restore.backup_revision}
             store["restoredFrom"] = origin
         document: JsonObject = {"revision": self._service.state.revision, "keys": keys, "store": store}
+        document["position"] = self._service.backups.position
         if (accounts := self._service.backups.get_accounts()) is not None:
             document["accounts"] = self._describe_accounts(request, accounts, wanted_accounts)
         return self._render(
             document | {"time": datetime.fromtimestamp(clock.unix_seconds(), UTC), "problem": problem, "map": map_state}
         )
 
-    def _describe_accounts(self, request: Request, accounts: Accounts, wanted: str | None) -> JsonObject:
+    def _describe_accounts(self, request: Request, accounts: AccountsCopy, wanted: str | None) -> JsonObject:
         """Return the accounts in one piece, so that they belong to the summary's revision. Their size is limited."""
         if wanted is None:
             logger.warning("a backup lacks the store's users and roles; take it with slkv of the store's release")
         counts = {"userCount": len(accounts.users), "roleCount": len(accounts.roles)}
-        document: JsonObject = {**counts, "authEnabled": self._service.backups.is_closed}
+        document: JsonObject = {**counts, "authEnabled": accounts.state.enabled}
         if wanted == "all" and self._service.backups.may_save_accounts(request):
             roles = [RoleJson(name, role.permissions) for name, role in accounts.roles.items()]
             users = [

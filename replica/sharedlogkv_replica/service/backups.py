@@ -7,7 +7,9 @@ from msgspec.structs import replace
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import FutureLike
-from sharedlogkv_replica.core.access.accounts import ROOT, Accounts
+from sharedlogkv_replica.core.access.accounts import ROOT, AccountsCopy
+from sharedlogkv_replica.core.access.copy_records import decode_copies
+from sharedlogkv_replica.core.access.recovery import recover
 from sharedlogkv_replica.core.control_records import ACCOUNTS_VERSION, Ownership, Restore
 from sharedlogkv_replica.core.keys import check_key
 from sharedlogkv_replica.core.leadership.ownership import first_revision_after_take_over
@@ -86,6 +88,11 @@ class Backups:
         """The name by which a client checks that all pages of a backup come from one replica."""
         return self._replica.name
 
+    @property
+    def position(self) -> int:
+        """The position of the map. Unlike the revision, it also rises with changes of users and leases."""
+        return self._replica.position
+
     def count_keys(self, call: Call) -> int:
         """Return the number of keys. Raises `AccessDenied` unless the caller may read all of them."""
         self._guard.require_permission(call, READER_OF_ALL)
@@ -100,15 +107,16 @@ class Backups:
             self._replica.identity, self._replica.state.parts.restore, problem, describe_map(self._replica)
         )
 
-    def get_accounts(self) -> Accounts | None:
-        """Return the users and roles from etcd's API; None if a backup has nothing to say about them."""
-        accounts = self._accounts
-        return accounts if accounts.users or accounts.roles or self.is_closed else None
+    def get_accounts(self) -> AccountsCopy | None:
+        """Return the users and roles from etcd's API; None if a backup has nothing to say about them.
 
-    @property
-    def is_closed(self) -> bool:
-        """True if `AuthEnable` holds, or if the log may have lost it. A restore must not open the store."""
-        return self._accounts.is_enabled or (self._users.is_managed and self._accounts.is_in_doubt)
+        They include the changes that the log has lost. A store that is closed in doubt counts as closed.
+        """
+        logged = self._accounts
+        accounts = recover(logged.copy(), [*logged.kept_copies, *decode_copies(logged.copy_parts)])
+        if accounts.state.in_doubt and self._users.is_managed:
+            accounts = replace(accounts, state=replace(accounts.state, enabled=True))
+        return accounts if accounts.users or accounts.roles or accounts.state.enabled else None
 
     def may_save_accounts(self, call: Call) -> bool:
         """Return whether the caller may learn the users, with the hashes of their passwords, and the roles."""

@@ -12,6 +12,7 @@ from tests.chaos.replicas import ETCD_PORT
 from tests.simulation.scenarios.scenario import find_roles, scenario
 from tests.simulation.scenarios.test_last_copy import join_by_replay
 from tests.simulation.scenarios.test_users import connect, put
+from tests.support.log.memory import Fault
 from tests.support.replica.accounts import add_tenant, authenticate, basic, enable_auth, password_of, range_of
 
 with_users = scenario(replicas=2, seeds=[1], etcd_port=ETCD_PORT, etcd_user_management="true")
@@ -300,3 +301,15 @@ async def test_numbers_out_of_range_break_neither_writes_nor_the_status(store):
     written = await leader.ask("PUT", "/v1/kv/key", body=b"")
     assert (written.status, written.revision < 100, await leader.warnings()) == (204, True, [])
     assert (await leader.ask("GET", "/v1/backup/leases")).status == 200
+
+
+@with_users
+async def test_a_backup_has_a_lost_auth_enable_before_the_leader_writes_it_again(store):
+    _, before, _ = await close_store(store)
+    _, follower = await find_roles(store)
+    store.broker.fault = Fault.WRITE_REFUSED
+    store.broker.lose_from(before)
+    await asyncio.sleep(10)
+    assert follower.logged("stopped following the log")
+    reply = await follower.ask("GET", "/v1/backup?accounts=count", authorization=basic("root"))
+    assert reply.json["accounts"]["authEnabled"]

@@ -37,7 +37,7 @@ from sharedlogkv_replica.core.access.accounts import (
 from sharedlogkv_replica.core.records import Entry
 
 SKIPPED_REVISIONS: Final = 1_000_000
-"""Least size of a skip. It also reaches the present time, which is above each skip that was itself lost."""
+"""Minimum size of a skip. A skip also goes at least to the present time in microseconds, so it passes any lost skip."""
 KEPT_SKIPS: Final = 16
 """Number of skips in the `AuthState`. A skip matters until every replica has read it."""
 
@@ -117,7 +117,10 @@ def _merge_accounts(
     copy: AccountsCopy,
     skips: Sequence[AuthSkip],
 ) -> dict[str, _Account]:
-    """Apply the module's table to the users or the roles. `state` is the log's, and the copy is news to `skips`."""
+    """Apply the module's table to the users or the roles. `state` is the log's.
+
+    `skips` are the gaps for which the copy has changes that are not recovered yet.
+    """
     is_newer = copy.state.version > state.version
     merged = {}
     for name, ours in logged.items():
