@@ -71,8 +71,6 @@ def judge(log: LogSums, marks: MapMarks) -> Finding:
     gives_map = log.gives(marks.compared_at, marks.sums)
     if gives_map:
         return Finding.CONFIRMED
-    if gives_map is False and not log.has_gap and marks.read_until_ms is None:
-        return Finding.REFUTED  # a log with all its offsets lacks nothing, however many maps agree
     # Later digests may match the log only because their leader has replayed it after the loss.
     is_vouched_for = any(log.gives(offset) for offset in log.samples if offset <= (marks.confirmed_at or 0))
     if log.lacks_keys and not is_vouched_for:

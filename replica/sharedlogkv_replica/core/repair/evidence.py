@@ -120,7 +120,10 @@ class Evidence:
             self.finding = finding
         self._audited = trouble
         self.is_given_up |= finding is Finding.ACCEPTED
-        self._is_damage_refuted = marks.is_log_suspect and not finding.is_loss and not self._is_loss_total
+        # If the log gives a map that differs from the digests, it still contradicts them.
+        is_contradicted = finding.is_loss or (finding is Finding.CONFIRMED and trouble.disputed_from is not None)
+        was_suspect = marks.is_log_suspect or self._is_damage_refuted
+        self._is_damage_refuted = was_suspect and not is_contradicted and not self._is_loss_total
 
     def find_due_record(self, log_id: str, peers: list[SeenReport]) -> LogDamage | DamageEnd | None:
         """Return the record that tells the other replicas of the last finding; None if they know it.
