@@ -105,7 +105,9 @@ def check_rescued(store: Store, applied: dict, workload: Workload) -> None:
     with store.through_service()() as client:
         assert client.request("POST", f"/v1/leases/{leased['lease']}/keepalive", headers=AS_TENANT).status == 200
         assert client.request("GET", "/v1/kv/load/first", headers=AS_TENANT).status == 403
-    assert not condition_of(store.await_ready(), "LastCopy")
+    resource = store.await_ready()
+    assert not condition_of(resource, "LastCopy")
+    assert condition_of(resource, "TopicReady")["reason"] != "WritesLost"
 
 
 @pytest.mark.parametrize(

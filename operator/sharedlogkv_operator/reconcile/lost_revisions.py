@@ -90,6 +90,8 @@ class LostRevisionsStep:
         memory = self._memories.setdefault((resource.identity.namespace, resource.identity.name), _Memory())
         reports = {pod: report for pod, report in replicas.logs.items() if report.progress.topic_id == binding.id}
         recorded, writer = parse_progress(resource.status), find_writer(reports.values())
+        if binding.rescued and recorded is not None and recorded.topic_id != binding.id:
+            recorded = None  # The restore skips the revisions of the former topic, and nothing is lost.
         known = recall_progress(recorded, memory.progress, topic_id=binding.id)
         progress, is_lost = (known, False) if writer is None else compare_progress(known, writer)
         is_silent = any(pod.is_ready and pod.name not in replicas.logs for pod in replicas.pods)

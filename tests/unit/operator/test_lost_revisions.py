@@ -1,6 +1,7 @@
 """The operator makes the replicas skip revisions after each loss that it can know of, and at no other time."""
 
 import copy
+import json
 from datetime import timedelta
 
 import pytest
@@ -363,3 +364,19 @@ async def test_a_lost_beginning_is_reported_once_when_the_last_replica_with_the_
     run(world, B, position=125, revision=SKIPPED, term=110, skipped_to=SKIPPED)
     await world.confirm_loss()
     assert world.replicas.loss_reports == [(B, 55)]
+
+
+async def test_the_empty_topic_of_a_rescue_is_no_loss():
+    world = await store()
+    request = {"topicId": "id-1"}
+    world.annotate({"sharedlog.dev/rescue": json.dumps(request)})
+    await world.reconcile()
+    world.kube.change_spec("demo", "store", topic=world.body["spec"]["topic"] | {"name": "demo.next"})
+    request["to"] = f"{world.body['spec']['kafka']['bootstrapServers']}/demo.next"
+    world.annotate({"sharedlog.dev/rescue": json.dumps(request)})
+    await world.reconcile()
+    stop_replicas(world)
+    run(world, B, position=3, revision=0, term=1, topic="id-2")
+    await world.reconcile()
+    assert world.status["progress"]["topicId"] == "id-2"
+    assert_no_loss(world)
