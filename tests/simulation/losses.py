@@ -9,6 +9,12 @@
 
 When a loss strikes, replicas may be killed, paused or cut off. One replica, the *keeper*, has read all records, and
 keeps running. Its peers can reach it if any of them has missed the records: otherwise nobody could know of the loss.
+The losses also stay within these limits of the guarantees:
+
+- A digest follows a lost middle. Otherwise it looks like compaction.
+- No former leader has a batch on its way when a tail takes the claim of its successor, and with it the fence.
+- The keeper can report its map in the log before it is paused beside an incomplete replica.
+- No replica starts between the loss of the only trace of users and the keeper's report.
 """
 
 import asyncio
@@ -31,6 +37,7 @@ from tests.simulation.store import RECOVERY_SECONDS, Replica
 from tests.support.log.memory import Fault
 
 _AFTERMATH_SECONDS: Final = 6.0
+_REPORT_SECONDS: Final = 2.0
 _AUDIT_SECONDS: Final = 900.0
 """Within this time, replicas notice that a damaged log is whole again."""
 
@@ -190,6 +197,8 @@ class Losses:
         has_straggler = loss is Loss.TAIL and others and self._chance.random() < 0.5
         if has_straggler:  # it keeps the lost tail until after the skip
             fates |= {scene.keeper: _Fate.NONE, others[0]: _Fate.CUT_LOG}
+        if loss is Loss.TAIL:
+            fates |= {each: _Fate.KILLED for each in others if each.has_term and fates[each] is _Fate.BEHIND}
         if closes:
             scene.reach(Rare.LOST_AUTH_ENABLE, when=loss in (Loss.TAIL, Loss.BEGINNING, Loss.MIDDLE))
             self._clients.stop()  # the leader would refuse the writes that the open store has taken
@@ -199,6 +208,9 @@ class Losses:
             for replica in [replica for replica, fate in fates.items() if fate is _Fate.BEHIND]:
                 stack.enter_context(replica.cut_from_log())
             end = await self._write_doomed_records(5 if has_straggler else self._chance.choice((0, 1, 3)))
+            if loss in (Loss.MIDDLE, Loss.BAD_COPY):
+                check = scene.keeper.app.replica.state.digest_check
+                await self._store.until(lambda: check.matched_at >= end, "a digest")
             scene.world.note(f"{loss}: offsets {start} to {end}; the keeper is {scene.keeper.name}")
             if self._chance.random() < 0.5:
                 broker.fault = Fault.UNREACHABLE
@@ -308,6 +320,7 @@ class Losses:
             for leader in [replica for replica in nemesis.free_replicas if replica.has_term]:
                 await self._chance.choice((stop, kill))(nemesis, leader)
             if scene.keeper.has_term:
+                await asyncio.sleep(_REPORT_SECONDS)
                 with scene.keeper.paused():
                     await asyncio.sleep(min(scene.settings.lease_seconds + 2, _AFTERMATH_SECONDS))
             await nemesis.run(faults, seconds=_AFTERMATH_SECONDS, at_once=scene.settings.nemeses)
