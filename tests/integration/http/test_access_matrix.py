@@ -78,6 +78,9 @@ EXPECTED = {
         ("admin", "POST", "/take-over", {"admin"}, 409),
         ("admin", "POST", "/revisions/lost", {"admin"}, 400),  # it needs a revision
         ("admin", "POST", "/connections/move", {"admin"}, 400),  # it needs a share
+        ("admin", "POST", "/loss/accept", {"admin"}, 202),
+        ("admin", "POST", "/writes/stop", {"admin"}, 202),
+        ("admin", "POST", "/writes/resume", {"admin"}, 202),
     )
     for method in methods.split()
 }

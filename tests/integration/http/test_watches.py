@@ -296,8 +296,9 @@ async def test_a_client_that_reads_nothing_is_disconnected() -> None:
 async def test_a_watch_is_told_when_the_replica_loses_its_map() -> None:
     async with serving(write_mode=WriteMode.READ_ONLY) as service:
         await service.put("a", b"1")
+        await service.put("a", b"2")
         watch = await open_watch(await service.connect())
-        service.broker.lose_from(service.broker.begin)
+        service.broker.lose_from(service.broker.end - 1)
         assert await watch.rest() in (([], "not-ready"), ([], "history-gone"))
 
 
