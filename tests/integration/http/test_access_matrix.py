@@ -79,8 +79,8 @@ EXPECTED = {
         ("admin", "POST", "/revisions/lost", {"admin"}, 400),  # it needs a revision
         ("admin", "POST", "/connections/move", {"admin"}, 400),  # it needs a share
         ("admin", "POST", "/loss/accept", {"admin"}, 202),
-        ("admin", "POST", "/writes/stop", {"admin"}, 202),
-        ("admin", "POST", "/writes/resume", {"admin"}, 202),
+        ("admin", "POST", "/writes/stop", {"admin"}, 400),  # `check` adds a parameter, so that writes go on
+        ("admin", "POST", "/writes/resume", {"admin"}, 400),
     )
     for method in methods.split()
 }
@@ -187,6 +187,8 @@ async def check(
         ("POST", "/v1/leases"): "?ttl=60",
         ("GET", "/v1/past"): "?prefix=shop/&at=1",
         ("GET", "/v1/changes"): "?key=shop/a",
+        ("POST", "/writes/stop"): "?unknown=1",
+        ("POST", "/writes/resume"): "?unknown=1",
     }.get((method, path), "")
     target = path.format(key=KEY, id="index.html" if path.startswith("/ui/") else "694d2f0c8a1b3e57") + query
     for _ in range(2):
