@@ -27,7 +27,7 @@ class Rare(enum.StrEnum):
     RETRY_AFTER_REPLAY = "a retry reaches a leader that knows the request from a replay"
 
     CHECKPOINT_REMOVED = "a keepalive removes a checkpoint"
-    CHECKPOINT_INHERITED = "a lease expires under a later leader than its first checkpoint"
+    CHECKPOINT_INHERITED = "a new leader continues from the checkpoint of a lease"
     LEASE_ACROSS_LOSS = "a lease is kept alive across a loss"
     KEY_WITHOUT_LEASE = "the log keeps a key, and loses its lease"
 

@@ -35,7 +35,6 @@ class _Lease:
         is_abandoned: True if no keepalive can come any more.
         left_seconds: the time that the present leader may still give an abandoned lease.
         checkpoint: epoch and remaining seconds of its present checkpoint.
-        checkpoint_term: the term of its first checkpoint after it was abandoned.
     """
 
     ttl_seconds: int
@@ -44,7 +43,6 @@ class _Lease:
     is_abandoned: bool = False
     left_seconds: float = 0.0
     checkpoint: tuple[int, int] | None = None
-    checkpoint_term: int | None = None
 
 
 class LongLeases:
@@ -113,6 +111,7 @@ class LongLeases:
             self._check_record(name, lease)
             lease.left_seconds -= worked_seconds
             if is_new_term:
+                scene.reach(Rare.CHECKPOINT_INHERITED, when=lease.checkpoint)
                 lease.left_seconds = lease.checkpoint[1] if lease.checkpoint else lease.ttl_seconds
             if lease.is_abandoned and lease.left_seconds < -_LATE_SECONDS:
                 scene.breach(f"the lease {name} outlasts its time under the leader of term {self._term}")
@@ -123,14 +122,11 @@ class LongLeases:
         if record is None:
             self._check_promise(name, lease, 0, "has ended")
             self._leases.pop(name, None)
-            self._scene.reach(Rare.CHECKPOINT_INHERITED, when=lease.checkpoint_term not in (None, header.term))
         elif record.get("checkpointEpoch") == header.checkpoint_epoch:
             lease.checkpoint = header.checkpoint_epoch, record["remaining"]
             self._check_promise(name, lease, record["remaining"], f"has a checkpoint of {record['remaining']} s")
-            if lease.is_abandoned:
-                lease.checkpoint_term = lease.checkpoint_term or header.term
-                if before and before[0] == header.checkpoint_epoch and before < lease.checkpoint:
-                    self._scene.breach(f"the checkpoint of the lease {name} rises without a keepalive")
+            if lease.is_abandoned and before and before[0] == header.checkpoint_epoch and before < lease.checkpoint:
+                self._scene.breach(f"the checkpoint of the lease {name} rises without a keepalive")
 
     def _check_promise(self, name: str, lease: _Lease, remaining_seconds: float, event: str) -> None:
         if (self._scene.now - lease.promised_at) * MAX_CLOCK_RATE + remaining_seconds < lease.ttl_seconds:
