@@ -15,9 +15,10 @@ from tests.support.cluster.breakage import Fault
 from tests.support.cluster.kubectl import Pod, condition_of
 from tests.support.cluster.store import Store
 from tests.support.log.kafka import KafkaCluster
+from tests.support.log.kafka_broker import broker
 from tests.support.waiting import wait_until
 from tools.commands import CommandFailed
-from tools.testbed.layout import Instance, broker_name
+from tools.testbed.layout import CLIENT_IP, Instance, broker_name
 
 pytestmark = [pytest.mark.slow, pytest.mark.faults, pytest.mark.timeout(900)]
 
@@ -184,5 +185,28 @@ def test_mistakes_a_cancellation_and_two_commands_at_once_lose_nothing(store: St
         commands = [plugin.start(*RESCUE, topic) for _ in range(2)]
         notes = [command.communicate()[1] for command in commands]
         assert {command.returncode for command in commands} in ({0}, {0, 4}), notes
+        workload.await_writes()
+    check_rescued(store, applied, workload)
+
+
+def test_a_store_moves_to_another_kafka_and_leaves_it_when_it_is_gone(store: Store, plugin: Plugin) -> None:
+    create_store(store, keys=10)
+    with Workload(store) as workload:
+        with broker(host=CLIENT_IP) as other:
+            one_copy = '--patch={"topic":{"replicationFactor":1,"minInSyncReplicas":1}}'
+            assert plugin.run(*RESCUE, f"--bootstrap-servers={other}", one_copy)["topic"] == store.topic
+            workload.await_writes()
+            pods = store.await_pods(3)
+        applied = read_applied(store, pods)
+        with store.clients(pods) as clients:
+            wait_until(
+                lambda: all(each.request("GET", "/v1/status").json()["log"]["unavailableSeconds"] for each in clients),
+                what="all replicas know of the outage",
+                timeout_seconds=120,
+                every_seconds=1,
+            )
+        assert "add --consistency eventual" in plugin.fail("backup", "memory.slkv.gz")
+        assert plugin.run("backup", "memory.slkv.gz", "--consistency=eventual")["complete"]
+        plugin.run(*RESCUE, f"--bootstrap-servers={store.cluster.environment.kafka}", f"--topic={store.topic}-next")
         workload.await_writes()
     check_rescued(store, applied, workload)

@@ -170,3 +170,9 @@ def test_the_file_must_be_a_new_regular_file(tmp_path):
     for path, words in [("/dev/null", "no regular file"), ("notes", "not a backup"), ("notes/file", "can't write")]:
         with pytest.raises(CommandFailed, match=words):
             find_file(build_progress(), str(tmp_path / path))
+
+
+def test_a_write_in_doubt_delays_a_rescue_without_kafka_only_until_it_has_timed_out():
+    cases = [("Stopping", 0), ("Stopping", 59), ("Stopping", 61), ("Accepted", 61)]
+    found = survey(*(replica(writes=state, log={"unavailableSeconds": seconds}) for state, seconds in cases))
+    assert found.list_pods_without(writes="Stopped") == ["a", "b", "d"]

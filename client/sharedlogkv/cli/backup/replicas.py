@@ -109,7 +109,7 @@ def _may_pass(error: StoreError | CommandFailed) -> bool:
 
 
 class _Search:
-    """Asks replicas, and closes all connections but the best one. `errors` are those of the last run."""
+    """Asks replicas, and closes all connections but the best one. `errors` has the last run's failures."""
 
     def __init__(self, stack: contextlib.AsyncExitStack, answer_seconds: float) -> None:
         self.errors: list[StoreError | CommandFailed] = []

@@ -14,7 +14,7 @@ from sharedlogkv.cli.plugin.discovery import RESOURCE, Credentials, StoreResourc
 from sharedlogkv.cli.plugin.kubectl import Manifest
 from sharedlogkv.cli.plugin.report import is_ready
 from sharedlogkv.cli.plugin.rescue.progress import ANNOTATION, Progress, RescueRequest
-from sharedlogkv.cli.plugin.rescue.survey import Survey
+from sharedlogkv.cli.plugin.rescue.survey import LONGEST_WRITE_SECONDS, Survey
 from sharedlogkv.client.transport import Transport
 
 POLL_SECONDS: Final = 0.5
@@ -94,7 +94,7 @@ class RescuedStore:
     async def _set_writes(self, path: str, state: str) -> Survey:
         survey = await self._survey(path, lambda found: not found.list_pods_without(writes=state))
         if pods := survey.list_pods_without(writes=state):
-            problem = f"the writes of {pods[0]} are not {state.lower()} after {self.timeout_seconds:g} s"
+            problem = f"the writes of {pods[0]} are not {state.lower()} yet"
             raise CommandFailed(f"{problem}; check Kafka, or raise --timeout", ExitStatus.UNAVAILABLE)
         return survey
 
@@ -105,6 +105,7 @@ class RescuedStore:
             pods = await self.resource.list_running_pods()
             statuses, errors = await fetch_statuses(self.resource, pods, self.credentials, after_post=path)
             survey = Survey(statuses, {pod: str(error) for pod, error in errors.items()})
-            if (not errors and is_done(survey)) or time.monotonic() > deadline:
+            extra_seconds = 0 if is_done(survey) else LONGEST_WRITE_SECONDS
+            if (not errors and is_done(survey)) or time.monotonic() > deadline + extra_seconds:
                 return survey
             await asyncio.sleep(POLL_SECONDS)

@@ -19,7 +19,7 @@ def locate(path: str) -> Location:
 
 
 def find_file(progress: Progress, option: str | None) -> RescueFile:
-    """Return the file that `--file` names, or else that of an interrupted rescue, or else a new one.
+    """Return the file that `--file` names, or else an interrupted rescue's file, or else a new one.
 
     Raises:
         CommandFailed: the file exists and is no whole backup, or it can't be created.

@@ -71,7 +71,7 @@ def needs_rescue(progress: Progress, survey: Survey, changes: Manifest) -> bool:
 
 
 def build_plan(progress: Progress, survey: Survey, changes: Manifest, file: RescueFile) -> RescuePlan:
-    """Return the plan for a store that `needs_rescue`. Without `changes`, those of an interrupted rescue apply.
+    """Return the plan for a store that `needs_rescue`. Without `changes`, an interrupted rescue keeps its own.
 
     Raises:
         CommandFailed: there is no plan.

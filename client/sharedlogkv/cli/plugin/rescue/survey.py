@@ -2,11 +2,14 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Self
+from typing import Final, Self
 
 from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.kubectl import Manifest
+
+LONGEST_WRITE_SECONDS: Final = 60.0
+"""Upper limit of a replica's `--write-timeout-seconds`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +62,7 @@ class Survey:
 
     def list_pods_without(self, *, writes: str) -> list[str]:
         """Return the pods that have answered with another state of their writes."""
-        return sorted(pod for pod, status in self.statuses.items() if status.get("writes") != writes)
+        return sorted(pod for pod, status in self.statuses.items() if _read_writes(status) != writes)
 
     def choose_source(self, saved: Header | None) -> ReplicaCopy | Header:
         """Return the best replica, or the `saved` file if that is better. Raises `CommandFailed` for neither."""
@@ -89,11 +92,21 @@ class Survey:
             status = self.statuses[copy.pod]
             # Without a leader, the revision is an offset, which also grows with linearizable reads.
             is_ahead = status["writeMode"] == "Leader" and copy.revision > saved.revision
-            if status["writes"] != "Stopped" or (is_ahead and copy.is_complete >= saved.is_complete):
+            if _read_writes(status) != "Stopped" or (is_ahead and copy.is_complete >= saved.is_complete):
                 raise CommandFailed(f"{copy.pod} may have writes that came after the file", ExitStatus.UNAVAILABLE)
 
     def _describe_silent(self) -> list[str]:
         return [f"{pod} does not answer ({error})" for pod, error in sorted(self.silent.items())]
+
+
+def _read_writes(status: Manifest) -> str:
+    """Return the state of a replica's writes.
+
+    Without its log, a batch stays in doubt forever. But its writes time out, and then can't be acknowledged any more.
+    """
+    state = str(status.get("writes"))
+    has_timed_out = state == "Stopping" and (status["log"]["unavailableSeconds"] or 0) > LONGEST_WRITE_SECONDS
+    return "Stopped" if has_timed_out else state
 
 
 def _is_better(saved: Header, replica: ReplicaCopy) -> bool:
