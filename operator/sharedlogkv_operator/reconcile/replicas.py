@@ -134,6 +134,7 @@ class ReplicaObserver:
                 for name, status in statuses.items()
             },
             are_writes_stopped=any(status.are_writes_stopped for status in ready.values()),
+            accepts_writes=any("rescue" in each.features and not each.are_writes_stopped for each in ready.values()),
             deployment_version=version,
         )
 

@@ -122,6 +122,9 @@ class TopicStep:
             assert outcome.topic is not None, "each decision has a finding"
             if outcome.binding is None or outcome.topic.reason not in TOPIC_USABLE:
                 return outcome.topic.message
+            replicas = await self._observer.observe(resource)
+            if replicas is not None and replicas.accepts_writes:  # the request may have outlived its command
+                return "a replica accepts writes again, so the saved data may be outdated"
             binding = structs.replace(outcome.binding, exempt_from_prefixes=is_exempt)
             status = {
                 **resource.status,

@@ -9,12 +9,18 @@ from sharedlogkv.cli.backup.header import AccountSummary, Header
 from sharedlogkv.cli.backup.replicas import MapState
 from sharedlogkv.cli.errors import CommandFailed
 from sharedlogkv.cli.plugin.rescue.files import find_file
+from sharedlogkv.cli.plugin.rescue.observation import Observation, list_gaps, refuse_risks
 from sharedlogkv.cli.plugin.rescue.options import RescueOptions
 from sharedlogkv.cli.plugin.rescue.patches import apply_patch
-from sharedlogkv.cli.plugin.rescue.plan import RescueFile, build_plan, needs_rescue
+from sharedlogkv.cli.plugin.rescue.plan import (
+    RescueFile,
+    build_plan,
+    needs_rescue,
+    require_restored,
+    require_saved_content,
+)
 from sharedlogkv.cli.plugin.rescue.progress import ANNOTATION, Progress, RescueRequest, describe_content
 from sharedlogkv.cli.plugin.rescue.screen import format_plan
-from sharedlogkv.cli.plugin.rescue.survey import Survey, list_gaps, refuse_risks
 
 NEW_FILE = RescueFile("/rescue.slkv.gz")
 HEADER = Header(7, "", 3, store="s", store_name="cluster/shop/orders")
@@ -50,8 +56,8 @@ def replica(revision=7, *, position=0, complete=True, lost=False, detached=False
     }
 
 
-def survey(*statuses, **silent):
-    return Survey(dict(zip("abcd", statuses, strict=False)), silent)
+def observe(*statuses, **silent):
+    return Observation(dict(zip("abcd", statuses, strict=False)), silent)
 
 
 def plan(progress, found, changes=None, file=NEW_FILE):
@@ -71,33 +77,37 @@ def plan(progress, found, changes=None, file=NEW_FILE):
     ],
 )
 def test_the_new_topic_keeps_the_name_if_it_is_free(progress, changes, destination):
-    assert "/".join(plan(progress, survey(replica(lost=True)), changes).destination) == destination
+    assert "/".join(plan(progress, observe(replica(detached=True)), changes).destination) == destination
 
 
 @pytest.mark.parametrize("changes", [{}, MOVE])
 def test_the_repetition_of_a_finished_rescue_does_nothing(changes):
     finished = build_progress(replace(REQUEST, topic_id="former"), name="shop.next")
-    assert not needs_rescue(finished, survey(replica()), changes)
+    assert not needs_rescue(finished, observe(replica(writes="Accepted")), changes)
 
 
 def test_the_source_is_complete_and_then_has_the_most_records():
-    found = survey(replica(9, complete=False), replica(6), replica(7, position=1), replica(7, position=2))
+    found = observe(replica(9, complete=False), replica(6), replica(7, position=1), replica(7, position=2))
     planned = plan(build_progress(), found)
     assert (planned.source.pod, planned.risks) == ("d", [])
 
 
 def test_a_backup_prefers_a_complete_map_and_a_last_copy_to_a_higher_revision():
     last = MapState("log", 7, is_complete=True, is_last_copy=True)
-    for other in (replace(last, revision=9, is_complete=False), MapState("new", 9, True, is_last_copy=False)):
+    for other in (
+        replace(last, position=-1),
+        replace(last, revision=9, is_complete=False),
+        MapState("new", 9, True, is_last_copy=False),
+    ):
         assert (last.is_better_than(other), other.is_better_than(last)) == (True, False)
 
 
 @pytest.mark.parametrize(
     ("found", "words"),
     [
-        (survey(replica(complete=False)), "no complete copy"),
-        (survey(replica(lost=True), z="timeout"), "z does not answer"),
-        (survey(replica(detached=True), replica(9, complete=False)), "b is incomplete, but has later writes"),
+        (observe(replica(complete=False)), "no complete copy"),
+        (observe(replica(lost=True), z="timeout"), "z does not answer"),
+        (observe(replica(detached=True), replica(9, complete=False)), "b is incomplete, but has later writes"),
     ],
 )
 def test_a_possible_loss_is_shown_and_needs_its_own_option(found, words):
@@ -111,15 +121,17 @@ def test_a_possible_loss_is_shown_and_needs_its_own_option(found, words):
 @pytest.mark.parametrize(
     ("progress", "found", "file", "words"),
     [
-        (build_progress(writeMode="ReadOnly"), survey(replica()), NEW_FILE, "ReadOnly"),
-        (build_progress(), survey(replica(features=[])), NEW_FILE, "earlier release"),
-        (build_progress(), survey(), NEW_FILE, "no running replica has data"),
-        (build_progress(), survey(replica(restore={"state": "Running"})), NEW_FILE, "no running replica has data"),
-        (build_progress(), survey(replica(log={"position": 0, "unavailableSeconds": 9})), NEW_FILE, "an outage"),
-        (build_progress(), survey(replica(lost=True)), SAVED, "not the file of this rescue"),
-        (build_progress(RescueRequest("old", is_cancelling=True)), survey(replica()), NEW_FILE, "--cancel first"),
-        (build_progress(REQUEST, has_switched=True), survey(), NEW_FILE, "saved as /rescue.slkv.gz"),
-        (build_progress(replace(REQUEST, content="other"), has_switched=True), survey(), SAVED, "the one of other"),
+        (build_progress(writeMode="ReadOnly"), observe(replica()), NEW_FILE, "ReadOnly"),
+        (build_progress(), observe(replica(features=[])), NEW_FILE, "earlier release"),
+        (build_progress(), observe(replica()), NEW_FILE, "resume them with --cancel"),
+        (build_progress(reason="TopicLost"), observe(replica()), NEW_FILE, "check kafka.bootstrapServers"),
+        (build_progress(), observe(), NEW_FILE, "no running replica has data"),
+        (build_progress(), observe(replica(restore={"state": "Running"})), NEW_FILE, "no running replica has data"),
+        (build_progress(), observe(replica(log={"position": 0, "unavailableSeconds": 9})), NEW_FILE, "an outage"),
+        (build_progress(), observe(replica(lost=True)), SAVED, "not the file of this rescue"),
+        (build_progress(RescueRequest("old", is_cancelling=True)), observe(replica()), NEW_FILE, "--cancel first"),
+        (build_progress(REQUEST, has_switched=True), observe(), NEW_FILE, "saved as /rescue.slkv.gz"),
+        (build_progress(replace(REQUEST, content="other"), has_switched=True), observe(), SAVED, "the one of other"),
     ],
 )
 def test_a_rescue_that_cannot_work_is_refused_before_any_change(progress, found, file, words):
@@ -130,21 +142,21 @@ def test_a_rescue_that_cannot_work_is_refused_before_any_change(progress, found,
 def test_an_interrupted_rescue_keeps_its_changes_and_can_take_them_back():
     before = build_progress(writeMode="Leaderless", kafka={"bootstrapServers": "old:9092", "sasl": {"user": "a"}})
     words = ["rescue", "orders", "--bootstrap-servers=new:9092", '--patch={"kafka":{"sasl":null,"tls":{}}}']
-    first = plan(before, survey(replica()), RescueOptions.parse(parse_arguments(words, {}, is_plugin=True)).changes)
+    first = plan(before, observe(replica()), RescueOptions.parse(parse_arguments(words, {}, is_plugin=True)).changes)
     spec = apply_patch(before.manifest["spec"], first.changes)
     assert spec == {"writeMode": "Leader", "kafka": {"bootstrapServers": "new:9092", "tls": {}}}
     interrupted = build_progress(replace(REQUEST, changes=first.changes, undo=first.undo), **spec)
-    assert plan(interrupted, survey(replica())) == first
+    assert plan(interrupted, observe(replica())) == first
     assert apply_patch(spec, interrupted.undo) == before.manifest["spec"]
 
 
-@pytest.mark.parametrize("found", [survey(), survey(replica(6)), survey(replica(complete=False))])
+@pytest.mark.parametrize("found", [observe(), observe(replica(6)), observe(replica(complete=False))])
 def test_a_saved_file_is_not_replaced_by_a_worse_replica(found):
     assert plan(build_progress(REQUEST), found, file=SAVED).source == HEADER
 
 
 def test_after_the_switch_the_same_file_goes_into_the_new_topic_or_into_another_one():
-    progress, awaiting = build_progress(REQUEST, has_switched=True), survey(replica(0, restore={"state": "Awaited"}))
+    progress, awaiting = build_progress(REQUEST, has_switched=True), observe(replica(0, restore={"state": "Awaited"}))
     renamed = SAVED._replace(path="/copy")
     assert not plan(progress, awaiting, MOVE, renamed).switches
     again = plan(progress, awaiting, {"topic": {"name": "shop.third"}}, renamed)
@@ -153,9 +165,9 @@ def test_after_the_switch_the_same_file_goes_into_the_new_topic_or_into_another_
 
 @pytest.mark.parametrize("other", [replica(8), replica(writes="Accepted")])
 def test_a_write_after_the_file_prevents_the_switch(other):
-    survey(replica(), replica(6)).require_unchanged(HEADER)
+    observe(replica(), replica(6)).require_unchanged(HEADER)
     with pytest.raises(CommandFailed, match="b may have writes"):
-        survey(replica(), other).require_unchanged(HEADER)
+        observe(replica(), other).require_unchanged(HEADER)
 
 
 def test_a_file_with_less_than_the_plan_or_without_the_users_is_a_risk():
@@ -174,5 +186,20 @@ def test_the_file_must_be_a_new_regular_file(tmp_path):
 
 def test_a_write_in_doubt_delays_a_rescue_without_kafka_only_until_it_has_timed_out():
     cases = [("Stopping", 0), ("Stopping", 59), ("Stopping", 61), ("Accepted", 61)]
-    found = survey(*(replica(writes=state, log={"unavailableSeconds": seconds}) for state, seconds in cases))
+    found = observe(*(replica(writes=state, log={"unavailableSeconds": seconds}) for state, seconds in cases))
     assert found.list_pods_without(writes="Stopped") == ["a", "b", "d"]
+
+
+def test_only_the_file_that_caused_the_switch_is_restored_or_counts_as_restored():
+    switched = build_progress(REQUEST, has_switched=True)
+    require_saved_content(switched, HEADER)
+    require_restored(SAVED.path, HEADER, backup_revision=7)
+    with pytest.raises(CommandFailed, match="taken this rescue over"):
+        require_saved_content(switched, replace(HEADER, revision=6))
+    with pytest.raises(CommandFailed, match="keep this file"):
+        require_restored(SAVED.path, HEADER, backup_revision=0)
+
+
+def test_a_patch_after_the_switch_is_refused_instead_of_ignored():
+    with pytest.raises(CommandFailed, match="without --patch"):
+        plan(build_progress(REQUEST, has_switched=True), observe(), {"topic": {"replicationFactor": 1}}, SAVED)

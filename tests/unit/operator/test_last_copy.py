@@ -263,3 +263,15 @@ async def test_incomplete_pods_do_not_block_the_rollout_of_an_accepted_loss():
     report(world, "LogDamaged", ips=["10.0.0.3"], ready=False, reason="MapIncomplete")
     await world.reconcile()
     assert (is_held(world), world.deployment["spec"]["strategy"]["type"]) == (False, "Recreate")
+
+
+async def test_a_further_loss_during_the_rollout_of_an_accepted_one_holds_the_pods():
+    world = await running(**MAY_LOSE)
+    LOSSES["beginning"](world)
+    await world.reconcile()
+    world.annotate({ACCEPT: "id-1@40"})
+    await world.reconcile()
+    world.add_pod("store-2-a", ip="10.0.0.3", is_ready=True)
+    report(world, "LogDamaged", ips=["10.0.0.3"])
+    await world.reconcile()
+    assert is_held(world)

@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import itertools
 import json
+from dataclasses import replace
 
 import pytest
 
@@ -127,6 +128,18 @@ async def test_the_new_pods_wait_for_the_data_whatever_happens_to_the_write_mode
     assert_moved(world)
     world.kube.change_spec("demo", "store", writeMode="Leaderless")
     del world.body["metadata"]["annotations"][RESCUE]
+    await world.reconcile()
+    assert_moved(world)
+
+
+async def test_a_store_does_not_move_while_a_replica_accepts_writes():
+    world = await held()
+    statuses = world.replicas.statuses
+    statuses["10.0.2.1"] = replace(statuses["10.0.2.1"], features=("rescue",))
+    move(world)
+    await world.reconcile()
+    assert "accepts writes again" in world.status["rescue"]["problem"]
+    statuses["10.0.2.1"] = replace(statuses["10.0.2.1"], are_writes_stopped=True)
     await world.reconcile()
     assert_moved(world)
 

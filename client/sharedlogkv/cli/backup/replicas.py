@@ -39,23 +39,28 @@ class MapState:
         revision: its last change.
         is_complete: False if it is known to lack data, or to be wrong.
         is_last_copy: True if it may have data that the log can't give back.
+        position: the next offset to apply. Unlike the revision, it also grows with leases and users.
     """
 
     log_id: str
     revision: int
     is_complete: bool
     is_last_copy: bool
+    position: int = 0
 
     @classmethod
     def parse(cls, summary: Json, token: str) -> Self:
         """Parse an answer of `GET /v1/backup`. Earlier releases name only a problem."""
         state = summary.get("map") or {"complete": summary.get("problem", "") in ("", "WritesLost"), "lastCopy": False}
-        return cls(parse_token(token)[0], summary["revision"], state["complete"], state["lastCopy"])
+        return cls(
+            parse_token(token)[0], summary["revision"], state["complete"], state["lastCopy"], summary.get("position", 0)
+        )
 
     def is_better_than(self, other: "MapState") -> bool:
         """Compare two maps. Raises `CommandFailed` for maps of two stores, unless only one of them is a last copy."""
         if self.log_id == other.log_id:
-            return (self.is_complete, self.revision) > (other.is_complete, other.revision)
+            own, others = ((each.is_complete, each.revision, each.position) for each in (self, other))
+            return own > others
         if self.is_last_copy == other.is_last_copy:
             problem = f"the replicas have the data of two logs, {self.log_id} and {other.log_id}"
             raise CommandFailed(f"{problem}; use `slkv backup` with one replica's URL", ExitStatus.CONDITION_FAILED)

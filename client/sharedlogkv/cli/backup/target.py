@@ -27,6 +27,7 @@ class Target:
         leases: the number of its leases.
         item_limit_bytes: size of the largest key with its value that it accepts.
         records_origin: False if the replica is too old to record the id of the backup.
+        backup_revision: revision of the backup of its last restore; 0 if there is none.
     """
 
     name: str
@@ -35,6 +36,7 @@ class Target:
     leases: int
     item_limit_bytes: float
     records_origin: bool
+    backup_revision: int
 
     @classmethod
     async def ask(cls, transport: Transport) -> Self:
@@ -47,7 +49,15 @@ class Target:
         store = status["store"]
         limit_bytes = store.get("itemLimitBytes", math.inf)
         name, state = store.get("name", ""), status["restore"]["state"]
-        return cls(name, state, store["keys"], store["leases"], limit_bytes, records_origin="id" in store)
+        return cls(
+            name,
+            state,
+            store["keys"],
+            store["leases"],
+            limit_bytes,
+            records_origin="id" in store,
+            backup_revision=status["restore"].get("backupRevision", 0),
+        )
 
     def describe_content(self) -> str:
         """Return the numbers of keys and leases for a message."""

@@ -47,7 +47,7 @@ def _add_options(command: Parser) -> None:
     add("--bootstrap-servers", metavar="HOST:PORT", type=_parse_servers, help="move the store to this Kafka")
     summary = f"further changes of spec.kafka and spec.topic, as a merge patch such as {_PATCH_EXAMPLE}"
     add("--patch", metavar="JSON", type=_parse_patch, help=summary)
-    summary = "go on although the best replica is incomplete, or a replica or the log does not answer"
+    summary = "go on although the best replica is incomplete, or a replica or the log stops answering"
     add("--allow-data-loss", action="store_true", help=summary)
     summary = "longest wait for the operator, and for the new pods (default: 5m)"
     add("--wait", dest="wait_seconds", metavar="DURATION", type=types.parse_timeout, default=300.0, help=summary)

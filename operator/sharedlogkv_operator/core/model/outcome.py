@@ -52,6 +52,7 @@ class Replicas:
         starts: the latest start of each replica that has reported it, by pod.
         maps: the report of each replica that has answered, by pod.
         are_writes_stopped: True if a ready replica refuses writes for a rescue.
+        accepts_writes: True if a ready replica could stop its writes, and has not.
         deployment_version: the resource version of the observed Deployment.
     """
 
@@ -77,6 +78,7 @@ class Replicas:
     starts: Mapping[str, Start] = field(default_factory=dict)
     maps: Mapping[str, MapReport] = field(default_factory=dict)
     are_writes_stopped: bool = False
+    accepts_writes: bool = False
     deployment_version: str = ""
 
 

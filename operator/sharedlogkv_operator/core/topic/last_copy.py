@@ -99,7 +99,9 @@ def _find_causes(resource: Resource, outcome: Outcome, binding: TopicBinding, re
     loss = Reason.TOPIC_LOST if is_gone else Reason.BEGINNING_LOST if binding.beginning_lost else None
     pods = [pod for pod in replicas.pods if pod.ip is not None and pod.topic_id == binding.id]
     if loss is None and not all(has_current_first_offset(pod, binding) for pod in pods):
-        return {}  # A person has accepted a lost beginning, and the pods differ until the rollout has ended.
+        # A person has accepted a lost beginning. Until the rollout has ended, only a further loss counts.
+        damaged = {name for name, report in replicas.maps.items() if Reason.LOG_DAMAGED in report.warnings}
+        pods = [pod for pod in pods if pod.is_ready and pod.name in damaged and has_current_first_offset(pod, binding)]
     return {pod.name: cause for pod in pods if (cause := _judge_pod(pod, replicas, loss, known)) is not None}
 
 

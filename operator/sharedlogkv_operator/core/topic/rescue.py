@@ -6,7 +6,7 @@
 | Restoring | the topic in `to` is bound | replaces all pods | restores the data |
 | none | a new replica reports a finished restore | removes the request | |
 
-Removing the request cancels a rescue that is Holding, and has no effect later.
+Removing the request ends the hold, but only the plugin resumes the writes. While Restoring, it has no effect.
 """
 
 from dataclasses import replace

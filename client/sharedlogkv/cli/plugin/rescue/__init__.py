@@ -4,7 +4,7 @@
 |---|---|---|
 | hold: no rollout, scaling or eviction | the operator | begins here |
 | stop the writes | each replica | begins with the hold |
-| save the best replica, and verify the file | this command | the same; it keeps the file if no replica is as good |
+| save the best replica, and verify the file | this command | begins with the hold, and keeps a better file |
 | switch: create the topic, replace the pods | the operator | goes on with the restore |
 | restore the file | this command | restores it again, unless that has finished |
 
@@ -14,5 +14,5 @@ Invariants:
 2. The writes resume only after the request for the switch is withdrawn.
 3. One command owns a rescue. A later command takes it over, and the earlier one can then request nothing.
 
-`plan` and `survey` decide, without IO. `command`, `switch` and `saving` take the steps, through `cluster` and `files`.
+`plan` and `observation` decide, without IO. `command`, `switch` and `saving` act through `cluster` and `files`.
 """

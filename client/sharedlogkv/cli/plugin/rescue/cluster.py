@@ -13,8 +13,8 @@ from sharedlogkv.cli.plugin.admin_port import fetch_statuses
 from sharedlogkv.cli.plugin.discovery import RESOURCE, Credentials, StoreResource
 from sharedlogkv.cli.plugin.kubectl import Manifest
 from sharedlogkv.cli.plugin.report import is_ready
+from sharedlogkv.cli.plugin.rescue.observation import LONGEST_WRITE_SECONDS, Observation
 from sharedlogkv.cli.plugin.rescue.progress import ANNOTATION, Progress, RescueRequest
-from sharedlogkv.cli.plugin.rescue.survey import LONGEST_WRITE_SECONDS, Survey
 from sharedlogkv.client.transport import Transport
 
 POLL_SECONDS: Final = 0.5
@@ -73,15 +73,15 @@ class RescuedStore:
         name, patch = f"{RESOURCE}/{self.resource.name}", {"metadata": metadata, "spec": changes}
         return await self.resource.kubectl.patch(name, patch, is_dry_run=is_dry_run)
 
-    async def survey(self) -> Survey:
+    async def observe(self) -> Observation:
         """Return the state of the running replicas."""
-        return await self._survey(None, lambda _: True)
+        return await self._observe(None, lambda _: True)
 
-    async def stop_writes(self) -> Survey:
+    async def stop_writes(self) -> Observation:
         """Return once each replica that answers has stopped its writes."""
         return await self._set_writes("/writes/stop", "Stopped")
 
-    async def resume_writes(self) -> Survey:
+    async def resume_writes(self) -> Observation:
         """Return once each replica that answers accepts writes."""
         return await self._set_writes("/writes/resume", "Accepted")
 
@@ -91,21 +91,21 @@ class RescuedStore:
         variable = {"name": TOPIC_ID_VARIABLE, "value": topic_id}
         return bool(ready) and all(any(variable in each.get("env", ()) for each in pod) for pod in ready)
 
-    async def _set_writes(self, path: str, state: str) -> Survey:
-        survey = await self._survey(path, lambda found: not found.list_pods_without(writes=state))
-        if pods := survey.list_pods_without(writes=state):
+    async def _set_writes(self, path: str, state: str) -> Observation:
+        seen = await self._observe(path, lambda found: not found.list_pods_without(writes=state))
+        if pods := seen.list_pods_without(writes=state):
             problem = f"the writes of {pods[0]} are not {state.lower()} yet"
             raise CommandFailed(f"{problem}; check Kafka, or raise --timeout", ExitStatus.UNAVAILABLE)
-        return survey
+        return seen
 
-    async def _survey(self, path: str | None, is_done: Callable[[Survey], bool]) -> Survey:
+    async def _observe(self, path: str | None, is_done: Callable[[Observation], bool]) -> Observation:
         """Ask until all pods answer as wanted, or the timeout has passed. A pod may be starting or ending."""
         deadline = time.monotonic() + self.timeout_seconds
         while True:
             pods = await self.resource.list_running_pods()
             statuses, errors = await fetch_statuses(self.resource, pods, self.credentials, after_post=path)
-            survey = Survey(statuses, {pod: str(error) for pod, error in errors.items()})
-            extra_seconds = 0 if is_done(survey) else LONGEST_WRITE_SECONDS
-            if (not errors and is_done(survey)) or time.monotonic() > deadline + extra_seconds:
-                return survey
+            seen = Observation(statuses, {pod: str(error) for pod, error in errors.items()})
+            extra_seconds = 0 if is_done(seen) else LONGEST_WRITE_SECONDS
+            if (not errors and is_done(seen)) or time.monotonic() > deadline + extra_seconds:
+                return seen
             await asyncio.sleep(POLL_SECONDS)

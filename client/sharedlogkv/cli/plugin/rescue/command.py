@@ -14,10 +14,16 @@ from sharedlogkv.cli.plugin.discovery import connect_to_pod, connect_to_store, f
 from sharedlogkv.cli.plugin.kubectl import Manifest
 from sharedlogkv.cli.plugin.rescue.cluster import RescuedStore
 from sharedlogkv.cli.plugin.rescue.files import find_file, locate
+from sharedlogkv.cli.plugin.rescue.observation import Observation, refuse_risks
 from sharedlogkv.cli.plugin.rescue.options import RescueOptions
-from sharedlogkv.cli.plugin.rescue.plan import RescuePlan, build_plan, needs_rescue
+from sharedlogkv.cli.plugin.rescue.plan import (
+    RescuePlan,
+    build_plan,
+    needs_rescue,
+    require_restored,
+    require_saved_content,
+)
 from sharedlogkv.cli.plugin.rescue.screen import build_plan_json, format_plan
-from sharedlogkv.cli.plugin.rescue.survey import Survey, refuse_risks
 from sharedlogkv.cli.plugin.rescue.switch import PlanOutdated, Switch, cancel
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import escape_text, format_count
@@ -41,14 +47,14 @@ async def rescue_store(arguments: Namespace) -> None:
 
 
 async def _rescue(store: RescuedStore, options: RescueOptions) -> None:
-    survey = await store.survey()
+    seen = await store.observe()
     progress = await store.read()
-    if not needs_rescue(progress, survey, options.changes):
+    if not needs_rescue(progress, seen, options.changes):
         state = f"the store serves from the topic {progress.topic['name']}, and reports no loss"
         _show(options, {"result": "NotNeeded"}, f"{state}; to move it, name another --topic or --bootstrap-servers")
         return
-    plan = build_plan(progress, survey, options.changes, find_file(progress, options.file))
-    _show_plan(options, plan, survey)
+    plan = build_plan(progress, seen, options.changes, find_file(progress, options.file))
+    _show_plan(options, plan, seen)
     if options.is_dry_run:
         return
     refuse_risks(plan.risks, allows_data_loss=options.allows_data_loss)
@@ -67,25 +73,28 @@ async def _rescue(store: RescuedStore, options: RescueOptions) -> None:
 async def _restore(store: RescuedStore, plan: RescuePlan, options: RescueOptions) -> Summary:
     file = locate(plan.file.path)
     streams.note(f"waiting for the new pods; keep {file.text}, and repeat the command if it is interrupted")
+    saved = verify_file(file)
     async for now in store.poll(options.wait_seconds, awaited="a Ready pod with the new topic"):
+        require_saved_content(now, saved.header)
         if await store.has_ready_pod(now.topic["id"]):
             break
     async with store.connect() as connection, connection.build_store() as client:
         target = await Target.ask(client.transport)
         if target.restore_state == "Finished":  # clients may have written since
-            return verify_file(file)
+            require_restored(plan.file.path, saved.header, backup_revision=target.backup_revision)
+            return saved
         streams.note("restoring the file")
         with streams.hide_log(below=logging.INFO):  # the new replicas first elect a leader
             return await restore_file(client.transport, target, file, advice="repeat the command")
 
 
-def _show_plan(options: RescueOptions, plan: RescuePlan, survey: Survey) -> None:
+def _show_plan(options: RescueOptions, plan: RescuePlan, seen: Observation) -> None:
     if not options.wants_json:
-        streams.write_lines(format_plan(plan, survey))
+        streams.write_lines(format_plan(plan, seen))
     elif options.is_dry_run:
         streams.write_json({"result": "Planned", **build_plan_json(plan)})
     else:
-        for line in filter(None, format_plan(plan, survey)):
+        for line in filter(None, format_plan(plan, seen)):
             streams.note(line)
 
 

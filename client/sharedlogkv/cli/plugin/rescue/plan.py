@@ -8,12 +8,12 @@ from typing import Final, NamedTuple
 from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.kubectl import Manifest
+from sharedlogkv.cli.plugin.rescue.observation import Observation, ReplicaCopy
 from sharedlogkv.cli.plugin.rescue.patches import apply_patch, build_patch
 from sharedlogkv.cli.plugin.rescue.progress import Progress, describe_content
-from sharedlogkv.cli.plugin.rescue.survey import ReplicaCopy, Survey
 
 _TOPIC_CHARACTERS: Final = 249
-_BACKUP_ADVICE: Final = "`kubectl slkv backup NAME FILE --consistency eventual` saves the data"
+_BACKUP_ADVICE: Final = "`kubectl slkv backup NAME FILE --consistency eventual` saves the data for a new store"
 
 
 class RescueFile(NamedTuple):
@@ -53,7 +53,7 @@ class RescuePlan:
     risks: Sequence[str] = ()
 
 
-def needs_rescue(progress: Progress, survey: Survey, changes: Manifest) -> bool:
+def needs_rescue(progress: Progress, seen: Observation, changes: Manifest) -> bool:
     """Return False for a healthy store that is where `changes` want it. So a finished rescue can be repeated.
 
     Raises:
@@ -64,13 +64,17 @@ def needs_rescue(progress: Progress, survey: Survey, changes: Manifest) -> bool:
     spec = progress.bound_spec
     if spec.get("writeMode", "").lower() == "readonly":
         raise _refuse(f"another program fills the topic of a ReadOnly store, so it must refill it; {_BACKUP_ADVICE}")
-    if old := [pod for pod, status in survey.statuses.items() if "rescue" not in status.get("features", ())]:
+    if old := [pod for pod, status in seen.statuses.items() if "rescue" not in status.get("features", ())]:
         raise _refuse(f"{min(old)} is of an earlier release, which can't stop its writes; {_BACKUP_ADVICE}")
-    is_healthy = any(each.follows_log for each in survey.copies) and not _has_loss(progress, survey)
-    return bool(progress.request) or progress.has_switched or not is_healthy or apply_patch(spec, changes) != spec
+    is_healthy = any(each.follows_log for each in seen.copies) and not _has_loss(progress, seen)
+    if progress.request or progress.has_switched or not is_healthy or apply_patch(spec, changes) != spec:
+        return True
+    if seen.list_pods_without(writes="Accepted"):
+        raise _refuse("the store reports no loss, but its writes are stopped; resume them with --cancel")
+    return False
 
 
-def build_plan(progress: Progress, survey: Survey, changes: Manifest, file: RescueFile) -> RescuePlan:
+def build_plan(progress: Progress, seen: Observation, changes: Manifest, file: RescueFile) -> RescuePlan:
     """Return the plan for a store that `needs_rescue`. Without `changes`, an interrupted rescue keeps its own.
 
     Raises:
@@ -82,11 +86,15 @@ def build_plan(progress: Progress, survey: Survey, changes: Manifest, file: Resc
     _check_file(progress, file)
     if progress.has_switched and _locate(apply_patch(spec, changes)) == _locate(spec) and not _is_topic_gone(progress):
         assert file.header is not None
+        if apply_patch(spec, changes) != spec:
+            raise _refuse("the store has its new topic; change its spec with kubectl, and repeat without --patch")
         return RescuePlan(file, file.header, _locate(spec), switches=False, changes=request.changes if request else {})
-    source = survey.choose_source(file.header)
+    source = seen.choose_source(file.header)
     if not changes and request is not None and not progress.has_switched:
         changes = request.changes
-    wanted = _choose_spec(progress, changes, has_loss=_has_loss(progress, survey))
+    if not changes and _is_topic_gone(progress) and any(each.follows_log for each in seen.copies):
+        raise _refuse("the replicas read a topic that the operator can't find; check kafka.bootstrapServers")
+    wanted = _choose_spec(progress, changes, has_loss=_has_loss(progress, seen))
     return RescuePlan(
         file,
         source,
@@ -94,8 +102,22 @@ def build_plan(progress: Progress, survey: Survey, changes: Manifest, file: Resc
         switches=True,
         changes=build_patch(spec, wanted),
         undo=build_patch(wanted, spec),
-        risks=survey.list_risks(source),
+        risks=seen.list_risks(source),
     )
+
+
+def require_saved_content(progress: Progress, saved: Header) -> None:
+    """Raise `CommandFailed` if another command has switched the store, with other data than `saved`."""
+    request = progress.request
+    if request is not None and request.content != describe_content(saved):
+        raise _refuse(f"another command has taken this rescue over, with the file {request.file}")
+
+
+def require_restored(path: str, saved: Header, *, backup_revision: int) -> None:
+    """Raise `CommandFailed` unless the store's finished restore is the restore of `saved`."""
+    if backup_revision != saved.revision:
+        problem = f"the store has finished another restore, and lacks the data of {path}"
+        raise _refuse(f"{problem}; keep this file, and restore it with `kubectl slkv restore`")
 
 
 def _check_file(progress: Progress, file: RescueFile) -> None:
@@ -143,9 +165,9 @@ def _name_next_topic(topic: str) -> str:
     return stem[: _TOPIC_CHARACTERS - len(suffix)] + suffix
 
 
-def _has_loss(progress: Progress, survey: Survey) -> bool:
+def _has_loss(progress: Progress, seen: Observation) -> bool:
     is_recorded = progress.topic.get("lastCopy") or progress.topic.get("beginningLost") or _is_topic_gone(progress)
-    return bool(is_recorded) or any(each.is_last_copy or not each.is_complete for each in survey.copies)
+    return bool(is_recorded) or any(each.is_last_copy or not each.is_complete for each in seen.copies)
 
 
 def _is_topic_gone(progress: Progress) -> bool:

@@ -82,10 +82,16 @@ class Progress:
 
     @property
     def has_switched(self) -> bool:
-        """True if the store has its new topic, and no command has asked to leave this one too."""
+        """True if the new topic is bound, and no second rescue has begun."""
         request = self.request
         is_leaving = request is not None and request.topic_id == self.topic["id"]
         return self.rescue.get("state") == "Restoring" and not is_leaving
+
+    @property
+    def awaits_data(self) -> bool:
+        """True if a rescue has bound the topic, and has not filled it. This also holds during a second rescue."""
+        restore = self.manifest.get("status", {}).get("restore", {})
+        return bool(self.topic.get("rescued")) and restore.get("state") in ("Awaited", "Running")
 
     @property
     def request(self) -> RescueRequest | None:

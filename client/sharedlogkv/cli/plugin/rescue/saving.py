@@ -7,8 +7,8 @@ from sharedlogkv.cli.backup.save import save_replica
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.rescue.cluster import RescuedStore
 from sharedlogkv.cli.plugin.rescue.files import locate
+from sharedlogkv.cli.plugin.rescue.observation import ReplicaCopy, list_gaps, refuse_risks
 from sharedlogkv.cli.plugin.rescue.plan import RescuePlan
-from sharedlogkv.cli.plugin.rescue.survey import ReplicaCopy, list_gaps, refuse_risks
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import format_count
 from sharedlogkv.client import Unavailable
@@ -25,9 +25,9 @@ async def save_data(store: RescuedStore, plan: RescuePlan, *, allows_data_loss: 
             streams.note(f"warning: {risk}")
 
     streams.note("stopping the writes")
-    survey = await store.stop_writes()
-    source, file = survey.choose_source(plan.file.header), locate(plan.file.path)
-    accept(survey.list_risks(source))
+    seen = await store.stop_writes()
+    source, file = seen.choose_source(plan.file.header), locate(plan.file.path)
+    accept(seen.list_risks(source))
     if isinstance(source, ReplicaCopy):
         streams.note(f"saving {source.pod}")
         async with store.connect_to_pod(source.pod) as transport:
@@ -37,7 +37,9 @@ async def save_data(store: RescuedStore, plan: RescuePlan, *, allows_data_loss: 
             await save_replica(transport, file, replaces=plan.file.header is not None)
     header = verify_file(file).header
     accept(list_gaps(header, planned=plan.source))
-    (await store.survey()).require_unchanged(header)
+    latest = await store.observe()
+    latest.require_unchanged(header)
+    accept([f"{pod} no longer answers" for pod in sorted(latest.silent.keys() - seen.silent.keys())])
     streams.note(f"verified {format_count(header.expected_keys, 'key')} of revision {header.revision} in {file.text}")
     return header
 

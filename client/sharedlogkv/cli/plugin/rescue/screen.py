@@ -3,17 +3,17 @@
 import json
 
 from sharedlogkv.cli.plugin.kubectl import Manifest
+from sharedlogkv.cli.plugin.rescue.observation import Observation, ReplicaCopy
 from sharedlogkv.cli.plugin.rescue.plan import RescuePlan
-from sharedlogkv.cli.plugin.rescue.survey import ReplicaCopy, Survey
 from sharedlogkv.cli.terminal.text import escape_text, format_count, format_table
 
 
-def format_plan(plan: RescuePlan, survey: Survey) -> list[str]:
+def format_plan(plan: RescuePlan, seen: Observation) -> list[str]:
     """Return the lines that the user confirms."""
-    rows = [_format_row(each, survey.statuses[each.pod]) for each in survey.copies if plan.switches]
+    rows = [_format_row(each, seen.statuses[each.pod]) for each in seen.copies if plan.switches]
     table = [*format_table([("REPLICA", "REVISION", "KEYS", "DATA", "WARNINGS"), *rows]), ""] if rows else []
     steps = [f"{number}. {step}" for number, step in enumerate(_list_steps(plan), start=1)]
-    return [*table, *map(escape_text, [*steps, "", *_list_effects(plan, survey)])]
+    return [*table, *map(escape_text, [*steps, "", *_list_effects(plan, seen)])]
 
 
 def build_plan_json(plan: RescuePlan) -> Manifest:
@@ -44,11 +44,11 @@ def _list_steps(plan: RescuePlan) -> list[str]:
     restoring = f"Restore the file into {topic}. The store then serves under the same address and tokens."
     if not plan.switches:
         return [saving, restoring]
-    switching = f"Create the topic {topic} at {servers}, and replace the pods. Reads stop, and --cancel ends here."
+    switching = f"Create the topic {topic} at {servers}, and replace the pods. Then reads fail, and you can't cancel."
     return ["Hold the pods, and stop the writes. Reads go on.", saving, switching, restoring]
 
 
-def _list_effects(plan: RescuePlan, survey: Survey) -> list[str]:
+def _list_effects(plan: RescuePlan, seen: Observation) -> list[str]:
     effects = ["No topic is deleted. Revisions jump, so watchers list again, and earlier SLKV-Tokens get 410."]
     if plan.changes:
         effects.append(f"The spec changes: {json.dumps(plan.changes)}")
@@ -56,6 +56,6 @@ def _list_effects(plan: RescuePlan, survey: Survey) -> list[str]:
         effects.append("A restored store needs writeMode Leader, and can't become Leaderless again.")
     if isinstance(plan.source, ReplicaCopy) and not plan.source.follows_log:
         effects.append("The log can't be read, so a write that no running replica has applied is lost.")
-    if any(status.get("foreignRecords") for status in survey.statuses.values()):
+    if any(status.get("foreignRecords") for status in seen.statuses.values()):
         effects.append("Another program has written to the topic. Stop it first, because the rescue can't.")
     return [*effects, *(f"Warning: {risk}." for risk in plan.risks)]

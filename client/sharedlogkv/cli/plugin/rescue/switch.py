@@ -20,7 +20,7 @@ class PlanOutdated(Exception):
 
 
 class Superseded(CommandFailed):
-    """Somebody else has cancelled the rescue, or has taken it over."""
+    """Another command has cancelled the rescue, or has taken it over."""
 
 
 class Switch:
@@ -72,7 +72,7 @@ class Switch:
                 return
 
     async def _await_switch(self) -> None:
-        """Wait for the operator. If it fails, withdraw the request, or it might stop the pods when nobody restores."""
+        """Wait for the operator. On a timeout, withdraw the request, so that no pod is replaced after this command."""
         streams.note(f"waiting for the operator to create the topic {self._plan.destination.topic}")
         began = time.monotonic()
         async for now in self._store.poll(
@@ -105,13 +105,13 @@ class Switch:
 
 
 async def cancel(store: RescuedStore) -> None:
-    """End a rescue before its switch, and resume the writes. No rescue can begin in between."""
+    """End a rescue before its switch, and resume the writes. A marker keeps new rescues out meanwhile."""
     topic_id = Progress(store.resource.manifest).topic.get("id")
     if not topic_id:
         raise CommandFailed("the store has never had a topic, so it has no rescue", ExitStatus.CONDITION_FAILED)
     marker = RescueRequest(topic_id, is_cancelling=True)
     async for now in store.read_for_update():
-        if now.has_switched or now.topic["id"] != topic_id:
+        if now.has_switched or now.awaits_data or now.topic["id"] != topic_id:
             problem = "the store has its new topic, so it is too late to cancel"
             raise CommandFailed(f"{problem}; finish the rescue without --cancel", ExitStatus.CONDITION_FAILED)
         if await store.write(now, marker, now.undo):

@@ -48,7 +48,7 @@ class ReplicaCopy:
 
 
 @dataclass(frozen=True, slots=True)
-class Survey:
+class Observation:
     """The `/status` of each running pod that has answered, and the errors of the `silent` ones."""
 
     statuses: Mapping[str, Manifest]
