@@ -78,7 +78,12 @@ def write_store(release, log, mode):
 
 def describe(client, *, has_leases):
     """Return the items and the leases of a store, as its API lists them. A sample does not keep the records' times."""
-    page = client.request("GET", "/v1/kv?consistency=linearizable").json()
+
+    def read_when_current():  # the first barrier of a replica also connects its writer, which can outlast a read
+        reply = client.request("GET", "/v1/kv?consistency=linearizable")
+        return reply.status != 504 and reply.json()
+
+    page = wait_until(read_when_current, what="a replica that has caught up", timeout_seconds=60)
     assert "items" in page, page
     assert "cursor" not in page
     return {
