@@ -6,6 +6,7 @@
 3. An incomplete replica writes nothing as the leader while a complete replica runs undisturbed.
 4. No replica raises an alarm without its fault, nor rejects a snapshot as wrong.
 5. A closed store serves no anonymous client.
+6. While the log is whole, no write reaches it during the read lease of an earlier leader.
 
 `model.py` checks that no revision gets two meanings.
 """
@@ -133,6 +134,8 @@ class Invariants:
             is_sending = any(each.app and each.app.replica.state.open_snapshots for each in scene.replicas)
             scene.reach(Rare.WRITE_DURING_SNAPSHOT, when=is_sending)
         is_new_term, self._term = scene.model.header.term != self._term, scene.model.header.term
+        if is_new_term and not scene.losses and scene.damage is None:
+            self._check_read_leases()
         if scene.damage is None or not is_new_term:
             return
         for replica in scene.store.replicas:
@@ -142,6 +145,16 @@ class Invariants:
                 scene.reach(Rare.NO_COMPLETE_REPLICA, when=leads)
                 if leads and scene.keeper:
                     scene.breach(f"the incomplete {replica.name} leads beside the complete {scene.keeper.name}")
+
+    def _check_read_leases(self) -> None:
+        for replica in self._scene.store.replicas:
+            mode = replica.app.replica.leader_mode if replica.has_term else None
+            if (
+                mode
+                and mode.committer.term < self._term
+                and mode.election_driver.read_lease_holds(replica.process.time())
+            ):
+                self._scene.breach(f"the leader of term {self._term} writes during the read lease of {replica.name}")
 
     async def _keep_asking(self, replica: Replica) -> None:
         chance = self._scene.world.chance(f"questions to {replica.name}")
