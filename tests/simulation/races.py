@@ -11,18 +11,21 @@ from typing import Final
 
 from sharedlogkv_replica.core.changes.feeds import FEED_EVENTS
 from sharedlogkv_replica.grpc_server.status import StatusError
+from sharedlogkv_replica.replication.replica import MIN_WINDOW_SECONDS
+from sharedlogkv_replica.replication.state.singleflight import LATE_SECONDS
 from tests.chaos.http_client import NoAnswer, stream_lines
 from tests.chaos.lost_writes.apis import Unavailable
 from tests.simulation.clients.grpc import call_once
 from tests.simulation.scenarios.scenario import find_roles
 from tests.simulation.scene import ADMIN_TOKEN, Scene
 from tests.simulation.settings import Closure
-from tests.simulation.store import Replica
+from tests.simulation.store import RECOVERY_SECONDS, Replica
 from tests.simulation.world.log import BROKER_HOST
 from tests.support.replica.access import token_of
 
 _RACES_PER_RUN: Final = 3
 _BURST_KEYS: Final = 100
+_BURST: Final = json.dumps({"then": [{"put": f"race.burst{n}", "value": ""} for n in range(_BURST_KEYS)]}).encode()
 
 
 async def run_races(scene: Scene) -> None:
@@ -31,6 +34,48 @@ async def run_races(scene: Scene) -> None:
     for race in chance.sample(_RACES, _RACES_PER_RUN):
         leader, *followers = await find_roles(scene.store)
         await race(scene, leader, chance.choice(followers))
+
+
+async def run_long_waits(scene: Scene) -> None:
+    """Let records and request ids grow old, in some runs. Replicas are stopped, because idle minutes cost time too."""
+    chance = scene.world.chance("long waits")
+    leader, follower, *others = await find_roles(scene.store)
+    for replica in others:
+        replica.kill()
+    if chance.random() < 0.5 and scene.settings.compaction_lag_seconds < scene.settings.tombstone_seconds:
+        await _catch_up_across_compaction(scene, leader, follower)
+    follower.kill()
+    if chance.random() < 0.2:
+        await _repeat_a_request_after_others_have_expired(scene, leader)
+
+
+async def _catch_up_across_compaction(scene: Scene, leader: Replica, follower: Replica) -> None:
+    broker = scene.store.broker
+    with follower.cut_from_log():
+        await leader.ask("PUT", "/v1/kv/race.twice", body=b"")
+        await leader.ask("POST", "/v1/txn", body=_BURST)  # the reader delivers so many records in parts
+        await leader.ask("PUT", "/v1/kv/race.twice", body=b"")
+        await asyncio.sleep(broker.compaction_lag_seconds + 1)
+        broker.compact_below(broker.end)
+    end, state = broker.end, follower.app.replica.state
+
+    async def check_each_step() -> None:
+        while state.position < end:
+            await state.offset_waiters.wait(state.position, timeout_seconds=RECOVERY_SECONDS)
+            if follower.is_ready and (wrong := scene.find_wrong_keys(follower)):
+                scene.breach(f"{follower.name} shows a state that the store never had, in {wrong}")
+
+    checking = follower.process.create_task(check_each_step())
+    await scene.store.until(checking.done, f"{follower.name} to catch up")
+    checking.result()
+
+
+async def _repeat_a_request_after_others_have_expired(scene: Scene, leader: Replica) -> None:
+    await leader.ask("PUT", "/v1/kv/race.late", body=b"", idempotency_key="early")
+    await asyncio.sleep(MIN_WINDOW_SECONDS * 1.1)
+    replies = [await leader.ask("PUT", "/v1/kv/race.late", body=b"", idempotency_key="late") for _ in range(2)]
+    if len({reply.header("etag") for reply in replies if reply.status == 204}) > 1:
+        scene.breach("a repeated request was carried out twice, after older request ids had expired")
 
 
 @asynccontextmanager
@@ -58,10 +103,10 @@ async def _read_while_an_older_read_index_is_on_its_way(scene: Scene, leader: Re
     slow, target = scene.world.network.slow, "/v1/kv/race.index?consistency=linearizable"
     await leader.ask("PUT", "/v1/kv/race.first", body=b"")  # renews the read lease, so that no heartbeat comes between
     await asyncio.sleep(0.05)
-    slow[leader.address, follower.address] = 0.3
+    slow[leader.address, follower.address] = LATE_SECONDS * 0.8
     with scene.nemesis.cut([(BROKER_HOST, follower.address)]):
         earlier = asyncio.create_task(follower.ask("GET", target))
-        await asyncio.sleep(0.05)
+        await asyncio.sleep(LATE_SECONDS * 0.2)
         written = await leader.ask("PUT", "/v1/kv/race.index", body=b"")
         if (written.status, (await follower.ask("GET", target)).status) == (204, 404):
             scene.breach(f"{follower.name} has answered a linearizable read by the read index of an earlier one")
@@ -97,14 +142,12 @@ async def _keep_alive_while_the_expiry_is_queued(scene: Scene, leader: Replica, 
 async def _overflow_the_feed_of_a_watch(scene: Scene, leader: Replica, follower: Replica) -> None:
     watched, written = set(), set()
     target = "/v1/watch?prefix=race.burst"
-    steps = [{"put": f"race.burst{number}", "value": ""} for number in range(_BURST_KEYS)]
-    body = json.dumps({"then": steps}).encode()
     with suppress(NoAnswer):  # a short history may end the watch
         async with stream_lines(follower.address, target, silence_seconds=3, access_token=ADMIN_TOKEN) as lines:
             for transactions in (2 * FEED_EVENTS // _BURST_KEYS + 2, 3, 3):
                 async with _one_batch(scene, leader, 0.2):
                     replies = await asyncio.gather(
-                        *(leader.ask("POST", "/v1/txn", body=body) for _ in range(transactions))
+                        *(leader.ask("POST", "/v1/txn", body=_BURST) for _ in range(transactions))
                     )
                 written |= {reply.json["revision"] for reply in replies if reply.status == 200}
             while written and max(watched, default=0) < max(written):

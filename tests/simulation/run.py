@@ -19,7 +19,7 @@ from tests.simulation.clients.lasting import LastingClients
 from tests.simulation.final_checks import check_final_state
 from tests.simulation.invariants import Invariants
 from tests.simulation.losses import Losses
-from tests.simulation.races import run_races
+from tests.simulation.races import run_long_waits, run_races
 from tests.simulation.rare_states import count_logged_states
 from tests.simulation.rounds import Round
 from tests.simulation.scene import ADMIN_TOKEN, Scene
@@ -123,6 +123,8 @@ async def _play(world: World, settings: Settings, report: Report, counts: Counte
         await check_final_state(scene, admin, invariants)
         if settings.has_leader:
             await run_races(scene)
+    if settings.has_leader:
+        await run_long_waits(scene)
     counts.update(scene.nemesis.counts)
 
 
