@@ -21,7 +21,7 @@ async def test_no_write_is_acknowledged_that_the_stopped_store_lacks(store):
     writers = asyncio.gather(*map(write, replicas))
     await asyncio.sleep(0.2)
     await post(replicas[1], "/writes/stop")
-    while {(await each.status())["writes"] for each in replicas} != {"Stopped"}:  # noqa: ASYNC110 # as a rescue polls
+    while {(await each.status())["writes"] for each in replicas} != {"Stopped"}:  # noqa: ASYNC110 # no event tells it
         await asyncio.sleep(0)
     saved = await replicas[0].items()
     await writers

@@ -3,7 +3,7 @@
 A loss leaves missing offsets, as compaction does. But after a loss, the later digests no longer match the log. A
 wrong leader looks different: its digests match at first, and then stop matching without a missing offset between.
 
-If the log no longer has a digest that vouches for the map, each key of the map must have a record in the log.
+If the log no longer has a digest that has matched the map, each key of the map must have a record in the log.
 """
 
 import enum
@@ -72,8 +72,8 @@ def judge(log: LogSums, marks: MapMarks) -> Finding:
     if gives_map:
         return Finding.CONFIRMED
     # Later digests may match the log only because their leader has replayed it after the loss.
-    is_vouched_for = any(log.gives(offset) for offset in log.samples if offset <= (marks.confirmed_at or 0))
-    if log.lacks_keys and not is_vouched_for:
+    has_shared_digest = any(log.gives(offset) for offset in log.samples if offset <= (marks.confirmed_at or 0))
+    if log.lacks_keys and not has_shared_digest:
         return Finding.FORGOTTEN if log.gives(marks.compared_at) else Finding.DAMAGED
     if log.gives(marks.agreed_at) is False or _has_lost_records(log, through=marks.confirmed_at or 0):
         return Finding.DAMAGED

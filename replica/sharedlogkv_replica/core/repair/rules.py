@@ -45,7 +45,7 @@ class Drop(enum.IntEnum):
 
 
 class May(enum.IntEnum):
-    """Whether a replica may serve, or lead."""
+    """The permission to serve, or to lead."""
 
     NO = 0
     GO_ON = 1  # it may continue, but not begin

@@ -99,7 +99,7 @@ class RecordGate:
         counters = self._log.counters
         is_damaged = counters.undecodable_records > self._skipped_at_start
         if batch.position <= self._state.position and not self._state.has_skipped_records:
-            self._deleted_at_start = counters.deleted_unread_offsets  # a leader has applied these records by itself
+            self._deleted_at_start = counters.deleted_unread_offsets  # the leader's map has these records already
         self._state.evidence.has_skipped_records = (
             is_damaged or counters.deleted_unread_offsets > self._deleted_at_start
         )

@@ -83,7 +83,7 @@ class Repairer:
         self._wake.set()
 
     def _has_doubt(self) -> bool:
-        """Return whether the map may be unlike those of other replicas for a known reason."""
+        """Return whether the map may differ from other replicas' maps for a known reason."""
         is_unlike = not self._state.verdict.facts.isdisjoint((Fact.INCOMPLETE, Fact.LOSS_ACCEPTED))
         return is_unlike or self._follower.may_lack_deletions or self._log_monitor.has_lost_beginning
 

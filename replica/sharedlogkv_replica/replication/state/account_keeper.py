@@ -1,7 +1,7 @@
 """Decides how far the accounts of the map can be trusted after a loss (ADR 27).
 
 An open store is *in doubt* if the log may have lost its `AuthEnable`. Each change of the accounts writes the state
-record, so one that stands behind the loss ends the doubt:
+record. So a state record that is newer than the loss ends the doubt:
 
 | the map was read from a log that lacks | the state record must stand |
 |---|---|
