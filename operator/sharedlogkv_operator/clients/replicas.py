@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 import ssl
 import time
 from collections.abc import Mapping
@@ -23,6 +24,7 @@ from sharedlogkv_operator.core.model.leader import LeaderReport
 from sharedlogkv_operator.core.model.log_progress import LogReport, Progress
 from sharedlogkv_operator.core.model.replica_warnings import WARNING_REASONS
 from sharedlogkv_operator.core.model.resource import WriteMode
+from sharedlogkv_operator.core.model.size_report import SizeReport
 from sharedlogkv_operator.core.model.starts import Start
 from sharedlogkv_operator.core.model.topic_owner import OwnershipReport
 from sharedlogkv_operator.core.reasons import Reason
@@ -35,6 +37,9 @@ CONNECTIONS_LIMIT: Final = 64
 
 KEEP_ALIVE_SECONDS: Final = 20.0
 CONTEXTS_LIMIT: Final = 512
+
+_NEEDED_MEMORY: Final = re.compile(r"needs about (\d+) MiB")
+"""Replicas of all releases state the amount like this in the message of `MemoryTooLow`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +67,7 @@ class ReplicaStatus:
         has_map: True if the replica reports a map. Earlier releases report none.
         is_last_copy: True if the map may have data that the log can't give back.
         are_writes_stopped: True if the replica refuses writes for a rescue.
+        size: the size of the store, and the need for memory.
     """
 
     is_ready: bool
@@ -84,6 +90,7 @@ class ReplicaStatus:
     has_map: bool = False
     is_last_copy: bool = False
     are_writes_stopped: bool = False
+    size: SizeReport | None = None
 
 
 class ReplicaClient(Protocol):
@@ -259,6 +266,14 @@ class _Document(msgspec.Struct, rename="camel"):
     digest: _Digest | None = None
     map: _Map | None = None
     writes: str | None = None
+    memory_short: bool = False
+
+    def to_size_report(self) -> SizeReport | None:
+        if self.store is None:
+            return None
+        needed = _NEEDED_MEMORY.search(self.message) if self.reason == Reason.MEMORY_TOO_LOW.value else None
+        needed_bytes = int(needed[1]) << 20 if needed else None
+        return SizeReport(self.store.size_bytes, self.store.max_bytes, self.memory_short, needed_bytes)
 
     def to_log_report(self) -> LogReport | None:
         if self.log.id is None:
@@ -309,6 +324,7 @@ def parse_replica_status(document: object) -> ReplicaStatus:
         has_map=parsed.map is not None,
         is_last_copy=parsed.map is not None and parsed.map.last_copy,
         are_writes_stopped=parsed.writes in ("Stopping", "Stopped"),
+        size=parsed.to_size_report(),
     )
 
 

@@ -29,6 +29,11 @@ class Reason(Enum):
     MAX_BYTES_ABOVE_MEMORY = "MaxBytesAboveMemory"
     SETTINGS_MISSING = "SettingsMissing"
     SETTINGS_DECLARED = "SettingsDeclared"
+    UPGRADE_FAILED = "UpgradeFailed"
+    AT_MAX_MEMORY = "AtMaxMemory"
+    MEMORY_UNAVAILABLE = "MemoryUnavailable"
+    CERTIFICATE_EXPIRING = "CertificateExpiring"
+    SERVICE_NAME_MISSING = "ServiceNameMissing"
 
     # The state of the backups. It does not affect `Ready`.
     BACKUP_SUCCEEDED = "BackupSucceeded"
@@ -73,6 +78,9 @@ class Reason(Enum):
     SECRET_INVALID = "SecretInvalid"
     SERVICE_ACCOUNT_INVALID = "ServiceAccountInvalid"
     ACCESS_INVALID = "AccessInvalid"
+    CERTIFICATE_INVALID = "CertificateInvalid"
+    CREDENTIALS_INVALID = "CredentialsInvalid"
+    STORE_FULL = "StoreFull"
     KAFKA_LOGIN_FAILED = "KafkaLoginFailed"
     KAFKA_ACCESS_DENIED = "KafkaAccessDenied"
     KAFKA_REFUSED = "KafkaRefused"
@@ -117,6 +125,9 @@ STALLED: Final = frozenset(
         Reason.SECRET_INVALID,
         Reason.SERVICE_ACCOUNT_INVALID,
         Reason.ACCESS_INVALID,
+        Reason.CERTIFICATE_INVALID,
+        Reason.CREDENTIALS_INVALID,
+        Reason.STORE_FULL,
         Reason.KAFKA_LOGIN_FAILED,
         Reason.KAFKA_ACCESS_DENIED,
         Reason.KAFKA_REFUSED,

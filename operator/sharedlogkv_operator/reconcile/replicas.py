@@ -136,6 +136,7 @@ class ReplicaObserver:
             are_writes_stopped=any(status.are_writes_stopped for status in ready.values()),
             accepts_writes=any("rescue" in each.features and not each.are_writes_stopped for each in ready.values()),
             deployment_version=version,
+            sizes={name: status.size for name, status in statuses.items() if status.size is not None},
         )
 
     async def read_topic_owner(self, resource: Resource, *, topic_id: str) -> TopicOwner | None:

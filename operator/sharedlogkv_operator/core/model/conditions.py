@@ -13,6 +13,9 @@ from sharedlogkv_operator.core.reasons import Reason
 TOPIC_NOTICES: Final = ("TopicLimited", "TopicUnverified")
 """The conditions about the settings of a usable topic. They exist only while they are True."""
 
+STEP_NOTICES: Final = ("UpgradeHalted", "MemoryLimited", "CertificateLimited")
+"""The conditions that steps set with `Outcome.notices`. They exist only while they are True."""
+
 CONDITION_TYPES: Final = {
     "Ready": (
         "All replicas serve, with the latest template and on the right topic, and writes work. A suspended store is "
@@ -42,6 +45,9 @@ CONDITION_TYPES: Final = {
     "Oversized": "A full store would not fit into the memory limit. Absent otherwise.",
     "TopicLimited": "The topic lacks a setting that only helps. The message states the cost. Absent otherwise.",
     "TopicUnverified": "The guarantees rest on `topic.declaredConfig`. Absent otherwise.",
+    "UpgradeHalted": "The operator's new image or pod template has failed on one store. Absent otherwise.",
+    "MemoryLimited": "The store needs more memory, and the operator can't add it. Absent otherwise.",
+    "CertificateLimited": "Clients can connect, but the certificate needs attention. Absent otherwise.",
     "ScalingActive": (
         "The operator sets the number of replicas. Only with `autoscaling.mode: BuiltIn`. While it is False for a "
         "suspended or paused store, `status.scaling` keeps its contents."

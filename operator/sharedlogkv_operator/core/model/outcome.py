@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from sharedlogkv_operator.core.json_fields import JsonObject
 from sharedlogkv_operator.core.model.backup_status import BackupStatus, RestoreStatus
 from sharedlogkv_operator.core.model.client_trust import ClientTrust
 from sharedlogkv_operator.core.model.conditions import Finding
@@ -12,6 +13,7 @@ from sharedlogkv_operator.core.model.pods import DeploymentView, PodView
 from sharedlogkv_operator.core.model.replica_warnings import MapReport, ReplicaWarning
 from sharedlogkv_operator.core.model.rescue import RescueStatus
 from sharedlogkv_operator.core.model.resource import TopicBinding, WriteMode
+from sharedlogkv_operator.core.model.size_report import SizeReport
 from sharedlogkv_operator.core.model.starts import Start
 from sharedlogkv_operator.core.model.topic_owner import TopicOwner
 
@@ -54,6 +56,7 @@ class Replicas:
         are_writes_stopped: True if a ready replica refuses writes for a rescue.
         accepts_writes: True if a ready replica could stop its writes, and has not.
         deployment_version: the resource version of the observed Deployment.
+        sizes: the report of each replica that has answered, by pod.
     """
 
     wanted: int
@@ -80,6 +83,7 @@ class Replicas:
     are_writes_stopped: bool = False
     accepts_writes: bool = False
     deployment_version: str = ""
+    sizes: Mapping[str, SizeReport] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,6 +116,10 @@ class Outcome:
         move_problem: the reason why a rescue has not moved the store to its new topic.
         rescue: the new state of a rescue; None if it stays or has ended.
         is_rescue_over: True if the pass has found that no rescue runs.
+        notices: the `STEP_NOTICES` by type. A finding sets the condition, None removes it, and a missing type keeps it.
+        memory: the new `status.memory`.
+        can_memory_grow: True while the operator can give the replicas more memory.
+        client_problem: set if clients with the store's own Secrets can't connect or log in.
     """
 
     topic: Finding | None
@@ -139,6 +147,10 @@ class Outcome:
     move_problem: str | None = None
     rescue: RescueStatus | None = None
     is_rescue_over: bool = False
+    notices: Mapping[str, Finding | None] = field(default_factory=dict)
+    memory: JsonObject | None = None
+    can_memory_grow: bool = False
+    client_problem: Finding | None = None
 
     @property
     def is_beginning_lost(self) -> bool:

@@ -26,6 +26,7 @@ from sharedlogkv_operator.core.children.memory import describe_oversize
 from sharedlogkv_operator.core.children.rollout import describe_troubles, find_rollout, has_old_pods
 from sharedlogkv_operator.core.model.backup_status import parse_backup_status, parse_restore_status
 from sharedlogkv_operator.core.model.conditions import (
+    STEP_NOTICES,
     TOPIC_NOTICES,
     TOPIC_USABLE,
     Condition,
@@ -134,7 +135,16 @@ def derive_conditions(resource: PartialResource, outcome: Outcome, *, now: datet
         *paused,
         *_notices(resource, outcome.replicas),
         *_topic_notices(outcome, previous),
+        *_step_notices(outcome, previous),
     )
+
+
+def _step_notices(outcome: Outcome, previous: _Previous) -> Iterator[Condition]:
+    for type_ in STEP_NOTICES:
+        if type_ not in outcome.notices:
+            yield from filter(None, [previous.valid(type_)])
+        elif (finding := outcome.notices[type_]) is not None:
+            yield finding.to_condition(type_, TRUE)
 
 
 def _last_copy(resource: PartialResource, outcome: Outcome, previous: _Previous) -> Condition | None:
@@ -228,7 +238,7 @@ def _judge_readiness(outcome: Outcome, topic: Finding, previous: _Previous) -> C
     if topic.reason in (Reason.BEGINNING_LOST, Reason.LOG_DAMAGED):
         problems = [finding.message for finding in (outcome.problem, outcome.access) if finding is not None]
         return Finding(topic.reason, ". Also: ".join([topic.message, *problems])).to_condition("Ready", FALSE)
-    for finding in (outcome.problem, topic, outcome.access):
+    for finding in (outcome.problem, topic, outcome.client_problem, outcome.access):
         if finding is not None and finding.reason not in TOPIC_USABLE | NOT_OBSERVED:
             return finding.to_condition("Ready", FALSE)
     if outcome.problem is not None or replicas is None:
@@ -250,7 +260,7 @@ def _judge_readiness(outcome: Outcome, topic: Finding, previous: _Previous) -> C
     # Each new spec must be checked against Kafka once. After that, the replicas show whether the topic works.
     if topic.reason in NOT_OBSERVED and not previous.was_true("Ready"):
         return topic.to_condition("Ready", UNKNOWN)
-    return _describe_ready_store(replicas, outcome.pending_upgrade).to_condition("Ready", TRUE)
+    return _describe_ready_store(replicas, outcome).to_condition("Ready", TRUE)
 
 
 def _available(outcome: Outcome, topic: Finding, previous: _Previous) -> Condition:
@@ -262,6 +272,8 @@ def _available(outcome: Outcome, topic: Finding, previous: _Previous) -> Conditi
         return (no_replica if replicas.wanted else SUSPENDED).to_condition("Available", FALSE)
     if topic.reason is Reason.TOPIC_OWNED_ELSEWHERE:
         return topic.to_condition("Available", FALSE)
+    if outcome.client_problem is not None:
+        return outcome.client_problem.to_condition("Available", FALSE)
     if replicas.restore is not None and replicas.restore.is_pending:
         return Condition(
             "Available", FALSE, Reason.RESTORING.value, "clients are refused until the restore is complete"
@@ -392,12 +404,12 @@ def _add_lost_records(outcome: Outcome, topic: Finding) -> Finding:
     )
 
 
-def _describe_ready_store(replicas: Replicas, pending_upgrade: Finding | None) -> Finding:
+def _describe_ready_store(replicas: Replicas, outcome: Outcome) -> Finding:
     if replicas.wanted == 0:
         return SUSPENDED
     count = "1 replica serves" if replicas.wanted == 1 else f"{replicas.wanted} replicas serve"
-    if replicas.size_ratio < NEARLY_FULL_RATIO:
-        return pending_upgrade or Finding(Reason.SERVING, count)
+    if replicas.size_ratio < NEARLY_FULL_RATIO or outcome.can_memory_grow:
+        return outcome.pending_upgrade or Finding(Reason.SERVING, count)
     # The message has no current size, because each change of the message is a write of the status.
     message = (
         f"{count}; the store has reached {NEARLY_FULL_RATIO:.0%} of its size limit: delete keys, or raise the "
