@@ -503,6 +503,22 @@ spec:
                     x-kubernetes-validations:
                     - message: maxBrokerEgressBytesPerSecond must be above 0
                       rule: type(self) == int || self.matches('[1-9]')
+                  maxMemory:
+                    description: 'Lets the replicas'' memory grow up to this limit,
+                      such as 4Gi, in every mode. Before the store is full, the operator
+                      doubles the request and the limit of spec.resources in a rollout.
+                      Replicas without a limit get one in the first step. To shrink,
+                      lower or remove this field: the replicas follow as soon as the
+                      data fits, but never go below spec.resources.'
+                    maxLength: 32
+                    minimum: 134217728
+                    pattern: ^([0-9]{1,15}[Bb]?|[0-9]{1,6}([.][0-9]{1,6})? ?([KkMGgTt]|[KkMmGgTt]([Ii][Bb]?|[Bb])))$
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: maxMemory must be at least 128Mi
+                      rule: type(self) == int || quantity(self.upperAscii().replace('
+                        ', '').replace('B', '').replace('I', 'i').replace('K', 'k').replace('ki',
+                        'Ki')).compareTo(quantity('128Mi')) >= 0
                   maxReplicas:
                     default: 10
                     description: Maximum number of replicas, not below minReplicas.
@@ -1059,8 +1075,8 @@ spec:
               jobTemplate:
                 description: Additions to the pods that take and restore backups.
                   They also get the image of the replicas, and from podTemplate the
-                  pull secrets, the service account, the security contexts and the
-                  choice of nodes.
+                  pull secrets, the service account, the security contexts, the DNS
+                  settings, the host aliases and the choice of nodes.
                 properties:
                   annotations:
                     additionalProperties:
@@ -2360,6 +2376,59 @@ spec:
                     x-kubernetes-validations:
                     - message: the container name replica is reserved for the operator
                       rule: self.all(item, item.name != 'replica')
+                  dnsConfig:
+                    description: Additions to /etc/resolv.conf of the pods.
+                    properties:
+                      nameservers:
+                        description: IP addresses of name servers.
+                        items:
+                          anyOf:
+                          - format: ipv4
+                          - format: ipv6
+                          maxLength: 45
+                          type: string
+                        maxItems: 3
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      options:
+                        description: Options of the resolver.
+                        items:
+                          properties:
+                            name:
+                              description: Name of the option, such as ndots.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                            value:
+                              description: Value of the option.
+                              maxLength: 253
+                              type: string
+                          required:
+                          - name
+                          type: object
+                        maxItems: 32
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      searches:
+                        description: Search domains.
+                        items:
+                          maxLength: 254
+                          minLength: 1
+                          type: string
+                        maxItems: 32
+                        type: array
+                        x-kubernetes-list-type: atomic
+                    type: object
+                  dnsPolicy:
+                    description: DNS policy of the pods. Backups and restores must
+                      still resolve the name of the Service.
+                    enum:
+                    - ClusterFirst
+                    - ClusterFirstWithHostNet
+                    - Default
+                    - None
+                    maxLength: 32
+                    type: string
                   env:
                     description: Additional environment variables of the replica's
                       container. POD_IP and SLKV_REPLICA_* are reserved, except for
@@ -2386,6 +2455,35 @@ spec:
                         and ZONE
                       rule: self.all(item, item.name != 'POD_IP' && (!item.name.startsWith('SLKV_REPLICA_')
                         || item.name.matches('^SLKV_REPLICA_(ETCD_PROGRESS_SECONDS|HISTORY_BYTES|KAFKA_CLIENT_ID|LOG_LEVEL|MAX_CONNECTIONS|(READ|WRITE)_TIMEOUT_SECONDS|ZONE)$')))
+                  hostAliases:
+                    description: Additions to /etc/hosts of the pods.
+                    items:
+                      properties:
+                        hostnames:
+                          description: Names of this address.
+                          items:
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          maxItems: 64
+                          type: array
+                          x-kubernetes-list-type: atomic
+                        ip:
+                          anyOf:
+                          - format: ipv4
+                          - format: ipv6
+                          description: IP address.
+                          maxLength: 45
+                          type: string
+                      required:
+                      - ip
+                      - hostnames
+                      type: object
+                    maxItems: 64
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - ip
+                    x-kubernetes-list-type: map
                   imagePullSecrets:
                     description: Secrets in the same namespace for pulling the images.
                     items:
@@ -2668,6 +2766,11 @@ spec:
                       rule: self.all(item, !(item.name in ['replica', 'tls', 'client-ca',
                         'kafka']))
                 type: object
+                x-kubernetes-validations:
+                - message: podTemplate.dnsPolicy None needs dnsConfig.nameservers
+                  rule: '!has(self.dnsPolicy) || self.dnsPolicy != ''None'' || has(self.dnsConfig)
+                    && has(self.dnsConfig.nameservers) && size(self.dnsConfig.nameservers)
+                    > 0'
               reads:
                 default:
                   defaultConsistency: Eventual
@@ -2833,12 +2936,71 @@ spec:
                     description: Annotations of the Service.
                     maxProperties: 64
                     type: object
+                  externalTrafficPolicy:
+                    description: Local keeps the addresses of external clients, and
+                      uses only nodes with a replica. If unset, it is Cluster.
+                    enum:
+                    - Cluster
+                    - Local
+                    - cluster
+                    - local
+                    - CLUSTER
+                    - LOCAL
+                    maxLength: 16
+                    type: string
+                  ipFamilies:
+                    description: IP families of the Service. To change the first family,
+                      also delete the Service; the operator creates it again.
+                    items:
+                      enum:
+                      - IPv4
+                      - IPv6
+                      - ipv4
+                      - ipv6
+                      - IPV4
+                      - IPV6
+                      maxLength: 4
+                      type: string
+                    maxItems: 2
+                    type: array
+                    x-kubernetes-list-type: atomic
+                    x-kubernetes-validations:
+                    - message: service.ipFamilies may not repeat a family
+                      rule: size(self) < 2 || self[0].lowerAscii() != self[1].lowerAscii()
+                  ipFamilyPolicy:
+                    description: Gives the Service addresses of one IP family or of
+                      both.
+                    enum:
+                    - SingleStack
+                    - PreferDualStack
+                    - RequireDualStack
+                    - singleStack
+                    - preferDualStack
+                    - requireDualStack
+                    - singlestack
+                    - preferdualstack
+                    - requiredualstack
+                    - SINGLESTACK
+                    - PREFERDUALSTACK
+                    - REQUIREDUALSTACK
+                    maxLength: 16
+                    type: string
                   loadBalancerClass:
                     description: Class of the load balancer implementation. To change
                       it, also delete the Service; the operator creates it again.
                     maxLength: 317
                     minLength: 1
                     type: string
+                  loadBalancerSourceRanges:
+                    description: Networks that may reach the load balancer, such as
+                      10.0.0.0/8. By default, all may.
+                    items:
+                      format: cidr
+                      maxLength: 49
+                      type: string
+                    maxItems: 256
+                    type: array
+                    x-kubernetes-list-type: atomic
                   moveClients:
                     description: Unless this is false, a replica that is much busier
                       than others ends some connections gracefully, so that their
@@ -2883,6 +3045,17 @@ spec:
                 - message: service.loadBalancerClass needs the type LoadBalancer
                   rule: '!has(self.loadBalancerClass) || self.type.lowerAscii() ==
                     ''loadbalancer'''
+                - message: service.loadBalancerSourceRanges needs the type LoadBalancer
+                  rule: '!has(self.loadBalancerSourceRanges) || size(self.loadBalancerSourceRanges)
+                    == 0 || self.type.lowerAscii() == ''loadbalancer'''
+                - message: service.externalTrafficPolicy needs the type NodePort or
+                    LoadBalancer
+                  rule: '!has(self.externalTrafficPolicy) || self.type.lowerAscii()
+                    != ''clusterip'''
+                - message: two service.ipFamilies need the ipFamilyPolicy PreferDualStack
+                    or RequireDualStack
+                  rule: '!has(self.ipFamilies) || size(self.ipFamilies) < 2 || has(self.ipFamilyPolicy)
+                    && self.ipFamilyPolicy.lowerAscii() != ''singlestack'''
               startFrom:
                 description: Source of a new replica's data. With "Peer", it copies
                   the data of a running replica and checks it against the topic. If
@@ -3391,6 +3564,17 @@ spec:
                 required:
                 - name
                 - term
+                type: object
+              memory:
+                description: The memory of new replicas, while autoscaling.maxMemory
+                  has raised it above spec.resources.
+                properties:
+                  limit:
+                    description: The memory limit.
+                    type: string
+                  request:
+                    description: The memory request.
+                    type: string
                 type: object
               observedGeneration:
                 description: Most recent generation observed by the operator, or -1

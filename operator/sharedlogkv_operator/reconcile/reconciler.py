@@ -50,6 +50,7 @@ from sharedlogkv_operator.reconcile.dry_run import DryRun, find_pause
 from sharedlogkv_operator.reconcile.last_copy import LastCopyStep
 from sharedlogkv_operator.reconcile.leader_transfer import LeaderTransfer
 from sharedlogkv_operator.reconcile.lost_revisions import LostRevisionsStep
+from sharedlogkv_operator.reconcile.memory import MemoryStep
 from sharedlogkv_operator.reconcile.replicas import ReplicaObserver
 from sharedlogkv_operator.reconcile.report import Reporter
 from sharedlogkv_operator.reconcile.restore import RestoreStep
@@ -91,6 +92,7 @@ class Reconciler:
         self._prefixes = config.allowed_topics
         self._children = Children(kube, config=config, scaling_registry=scaling_registry, now=now)
         self._observer = ReplicaObserver(kube, replica_client)
+        self._memory = MemoryStep(self._observer, now=now)
         self._reporter = Reporter(
             kube, scaling_registry=scaling_registry, instance=instance, now=now, lease=config.lease
         )
@@ -134,6 +136,7 @@ class Reconciler:
         if raw is None:
             self._observer.forget(namespace, name)
             self._lost_revisions.forget(namespace, name)
+            self._memory.forget(namespace, name)
             return Result(None)
         stored, pruned = await keep_spec_whole(self._kube, parse_partial_resource(raw))
         try:
@@ -153,7 +156,7 @@ class Reconciler:
             if (refusal := self._prefixes.find_refusal(resource)) is not None:
                 return await self._refuse(resource, refusal)
             if pause is not None:
-                outcome = await self._dry_run.plan(resource, pause)
+                outcome = await self._dry_run.plan(await self._memory.plan(resource), pause)
                 return await self._report(resource, await self._lost_revisions.reconcile(resource, outcome))
             resource = await self._reporter.acknowledge(resource)
             return await self._converge(resource)
@@ -172,7 +175,7 @@ class Reconciler:
         resource, outcome = await self._topic.reconcile(resource)
         resource, outcome = await self._migration.orphan_old_replicas(resource, access.add_to(outcome))
         resource, outcome = await self._last_copy.record(resource, outcome)
-        outcome = await self._children.reconcile(resource, outcome)
+        outcome = await self._children.reconcile(self._memory.resize(resource, outcome.replicas), outcome)
         outcome = await self._observer.check(resource, outcome)
         outcome = await self._lost_revisions.reconcile(resource, outcome)
         outcome = await self._restore.reconcile(resource, outcome)
@@ -200,7 +203,8 @@ class Reconciler:
         if outcome.replicas is not None and outcome.pause is None:
             access = await self._access.reconcile(resource)
             resource, outcome = await self._last_copy.record(resource, outcome)
-            outcome = await self._children.reconcile(resource, access.add_to(outcome))
+            resized = self._memory.resize(resource, outcome.replicas)
+            outcome = await self._children.reconcile(resized, access.add_to(outcome))
             outcome = await self._last_copy.back_up(resource, outcome)
         return await self._report(resource, await self._lost_revisions.reconcile(resource, outcome))
 
@@ -215,6 +219,7 @@ class Reconciler:
         blocking_jobs: list[JsonObject] = []
         if isinstance(resource, Resource):  # The CronJob runs whatever the pass has done, so its results always count.
             outcome, blocking_jobs = await observe_backups(self._kube, resource, outcome, now=self._now())
+            outcome = self._memory.report(resource, outcome)
         backups = outcome.backups or parse_backup_status(resource.status)
         conditions = await self._reporter.conclude(resource, outcome)
         await end_jobs(self._kube, resource.identity, blocking_jobs)

@@ -776,6 +776,21 @@ spec:
                       x-kubernetes-validations:
                         - rule: type(self) == int || self.matches('[1-9]')
                           message: maxBrokerEgressBytesPerSecond must be above 0
+                    maxMemory:
+                      x-kubernetes-int-or-string: true
+                      description: >-
+                        Lets the replicas' memory grow up to this limit, such as 4Gi, in every mode. Before the store is
+                        full, the operator doubles the request and the limit of spec.resources in a rollout. Replicas
+                        without a limit get one in the first step. To shrink, lower or remove this field: the replicas
+                        follow as soon as the data fits, but never go below spec.resources.
+                      minimum: 134217728
+                      maxLength: 32
+                      pattern: *size
+                      x-kubernetes-validations:
+                        - rule: >-
+                            type(self) == int || quantity(self.upperAscii().replace(' ', '').replace('B', '').replace('I',
+                            'i').replace('K', 'k').replace('ki', 'Ki')).compareTo(quantity('128Mi')) >= 0
+                          message: maxMemory must be at least 128Mi
                     behavior:
                       type: object
                       description: Speed of scaling, as in a HorizontalPodAutoscaler.
@@ -887,6 +902,11 @@ spec:
                   description: >-
                     Additions to the replicas' pods. The operator checks them in a dry run of the Deployment, and
                     reports mistakes with the reason ChildRefused.
+                  x-kubernetes-validations:
+                    - rule: >-
+                        !has(self.dnsPolicy) || self.dnsPolicy != 'None' ||
+                        has(self.dnsConfig) && has(self.dnsConfig.nameservers) && size(self.dnsConfig.nameservers) > 0
+                      message: podTemplate.dnsPolicy None needs dnsConfig.nameservers
                   properties:
                     labels:
                       type: object
@@ -1164,6 +1184,69 @@ spec:
                       type: string
                       description: RuntimeClass of the pods.
                       maxLength: 253
+                    dnsPolicy:
+                      type: string
+                      description: DNS policy of the pods. Backups and restores must still resolve the name of the Service.
+                      maxLength: 32
+                      enum: [ClusterFirst, ClusterFirstWithHostNet, Default, None]
+                    dnsConfig:
+                      type: object
+                      description: Additions to /etc/resolv.conf of the pods.
+                      properties:
+                        nameservers:
+                          type: array
+                          description: IP addresses of name servers.
+                          maxItems: 3
+                          x-kubernetes-list-type: atomic
+                          items:
+                            type: string
+                            maxLength: 45
+                            anyOf: &ipAddress [{format: ipv4}, {format: ipv6}]
+                        searches:
+                          type: array
+                          description: Search domains.
+                          maxItems: 32
+                          x-kubernetes-list-type: atomic
+                          items: {type: string, minLength: 1, maxLength: 254}
+                        options:
+                          type: array
+                          description: Options of the resolver.
+                          maxItems: 32
+                          x-kubernetes-list-type: atomic
+                          items:
+                            type: object
+                            required: [name]
+                            properties:
+                              name:
+                                type: string
+                                description: Name of the option, such as ndots.
+                                minLength: 1
+                                maxLength: 253
+                              value:
+                                type: string
+                                description: Value of the option.
+                                maxLength: 253
+                    hostAliases:
+                      type: array
+                      description: Additions to /etc/hosts of the pods.
+                      maxItems: 64
+                      x-kubernetes-list-type: map
+                      x-kubernetes-list-map-keys: [ip]
+                      items:
+                        type: object
+                        required: [ip, hostnames]
+                        properties:
+                          ip:
+                            type: string
+                            description: IP address.
+                            maxLength: 45
+                            anyOf: *ipAddress
+                          hostnames:
+                            type: array
+                            description: Names of this address.
+                            maxItems: 64
+                            x-kubernetes-list-type: atomic
+                            items: {type: string, minLength: 1, maxLength: 253}
                     # The full schemas of the next fields would make the CRD too large for client-side `kubectl apply`.
                     securityContext:
                       type: object
@@ -1337,6 +1420,16 @@ spec:
                   x-kubernetes-validations:
                     - rule: "!has(self.loadBalancerClass) || self.type.lowerAscii() == 'loadbalancer'"
                       message: service.loadBalancerClass needs the type LoadBalancer
+                    - rule: >-
+                        !has(self.loadBalancerSourceRanges) || size(self.loadBalancerSourceRanges) == 0 ||
+                        self.type.lowerAscii() == 'loadbalancer'
+                      message: service.loadBalancerSourceRanges needs the type LoadBalancer
+                    - rule: "!has(self.externalTrafficPolicy) || self.type.lowerAscii() != 'clusterip'"
+                      message: service.externalTrafficPolicy needs the type NodePort or LoadBalancer
+                    - rule: >-
+                        !has(self.ipFamilies) || size(self.ipFamilies) < 2 ||
+                        has(self.ipFamilyPolicy) && self.ipFamilyPolicy.lowerAscii() != 'singlestack'
+                      message: two service.ipFamilies need the ipFamilyPolicy PreferDualStack or RequireDualStack
                   properties:
                     type:
                       type: string
@@ -1359,6 +1452,42 @@ spec:
                         creates it again.
                       minLength: 1
                       maxLength: 317
+                    loadBalancerSourceRanges:
+                      type: array
+                      description: Networks that may reach the load balancer, such as 10.0.0.0/8. By default, all may.
+                      maxItems: 256
+                      x-kubernetes-list-type: atomic
+                      items:
+                        type: string
+                        format: cidr
+                        maxLength: 49
+                    externalTrafficPolicy:
+                      type: string
+                      description: >-
+                        Local keeps the addresses of external clients, and uses only nodes with a replica. If unset, it
+                        is Cluster.
+                      maxLength: 16
+                      enum: [Cluster, Local, cluster, local, CLUSTER, LOCAL]
+                    ipFamilyPolicy:
+                      type: string
+                      description: Gives the Service addresses of one IP family or of both.
+                      maxLength: 16
+                      enum: [SingleStack, PreferDualStack, RequireDualStack, singleStack, preferDualStack, requireDualStack,
+                        singlestack, preferdualstack, requiredualstack, SINGLESTACK, PREFERDUALSTACK, REQUIREDUALSTACK]
+                    ipFamilies:
+                      type: array
+                      description: >-
+                        IP families of the Service. To change the first family, also delete the Service; the operator
+                        creates it again.
+                      maxItems: 2
+                      x-kubernetes-list-type: atomic
+                      x-kubernetes-validations:
+                        - rule: size(self) < 2 || self[0].lowerAscii() != self[1].lowerAscii()
+                          message: service.ipFamilies may not repeat a family
+                      items:
+                        type: string
+                        maxLength: 4
+                        enum: [IPv4, IPv6, ipv4, ipv6, IPV4, IPV6]
                     trafficDistribution:
                       type: string
                       description: >-
@@ -1929,7 +2058,8 @@ spec:
                   type: object
                   description: >-
                     Additions to the pods that take and restore backups. They also get the image of the replicas, and from
-                    podTemplate the pull secrets, the service account, the security contexts and the choice of nodes.
+                    podTemplate the pull secrets, the service account, the security contexts, the DNS settings, the host
+                    aliases and the choice of nodes.
                   properties:
                     labels:
                       type: object
@@ -2125,6 +2255,16 @@ spec:
                   description: >-
                     Approximate lag of the slowest ready replica. A lag below 5 seconds is reported as 0. The value
                     changes only when it is wrong by half. The metric slkv_replica_lag_seconds is exact.
+                memory:
+                  type: object
+                  description: The memory of new replicas, while autoscaling.maxMemory has raised it above spec.resources.
+                  properties:
+                    request:
+                      type: string
+                      description: The memory request.
+                    limit:
+                      type: string
+                      description: The memory limit.
                 starts:
                   type: array
                   description: The latest start of each running replica. Replicas before version 0.3 are missing.

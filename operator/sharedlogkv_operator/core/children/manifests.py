@@ -13,7 +13,7 @@ from sharedlogkv.kafka.topic_settings import format_settings
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.children import kafka_settings
 from sharedlogkv_operator.core.json_fields import ApiStruct, JsonObject, get_object, get_objects
-from sharedlogkv_operator.core.model.pods import read_template_variables
+from sharedlogkv_operator.core.model.pods import MEMORY_LABEL, read_template_variables
 from sharedlogkv_operator.core.model.resource import (
     EtcdSpec,
     Identity,
@@ -55,7 +55,7 @@ def build_deployment(resource: Resource, *, topic_id: str, owner: str, default_i
     pod_metadata: Manifest = {"labels": {**template.labels, **labels}}
     if template.annotations:
         pod_metadata["annotations"] = dict(template.annotations)
-    return _build_child(
+    manifest = _build_child(
         resource.identity,
         api_version="apps/v1",
         kind="Deployment",
@@ -73,6 +73,7 @@ def build_deployment(resource: Resource, *, topic_id: str, owner: str, default_i
             },
         },
     )
+    return add_metadata(manifest, "labels", {MEMORY_LABEL: resource.grown_memory} if resource.grown_memory else {})
 
 
 def build_service(resource: Resource, *, kubernetes_version: tuple[int, int]) -> Manifest:
@@ -86,8 +87,14 @@ def build_service(resource: Resource, *, kubernetes_version: tuple[int, int]) ->
         # There is no appProtocol, because the port has both gRPC and HTTP/1.1.
         ports.append({"name": "etcd", "port": constants.ETCD_PORT, "protocol": "TCP", "targetPort": "etcd"})
     spec: Manifest = {"type": service.type, "selector": build_selector(resource.identity), "ports": ports}
-    if service.load_balancer_class is not None:
-        spec["loadBalancerClass"] = service.load_balancer_class
+    optional = {
+        "loadBalancerClass": service.load_balancer_class,
+        "loadBalancerSourceRanges": list(service.load_balancer_source_ranges),
+        "externalTrafficPolicy": service.external_traffic_policy,
+        "ipFamilyPolicy": service.ip_family_policy,
+        "ipFamilies": list(service.ip_families),
+    }
+    spec |= {name: value for name, value in optional.items() if value}
     # Kubernetes 1.29 refuses the field, and 1.30 has it behind a feature gate (KEP-4444).
     if service.traffic_distribution != "None" and kubernetes_version >= (1, 31):
         spec["trafficDistribution"] = service.traffic_distribution or "PreferClose"
@@ -266,6 +273,9 @@ def build_pod_settings(template: PodTemplate) -> Manifest:
         "imagePullSecrets": template.image_pull_secrets,
         "nodeSelector": template.node_selector,
         "tolerations": template.tolerations,
+        "dnsPolicy": template.dns_policy,
+        "dnsConfig": template.dns_config,
+        "hostAliases": template.host_aliases,
     }
     return {
         "enableServiceLinks": False,

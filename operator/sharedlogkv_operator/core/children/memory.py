@@ -3,7 +3,7 @@
 import re
 from collections.abc import Sequence
 from decimal import Decimal
-from typing import Final
+from typing import Final, Literal
 
 from sharedlogkv_operator.core.json_fields import get_object
 from sharedlogkv_operator.core.model.pods import PodView
@@ -25,12 +25,15 @@ _FACTORS: Final = {
 def describe_oversize(spec: Spec, pods: Sequence[PodView]) -> str | None:
     """Return a warning if the replicas would run out of memory before the store is full.
 
-    Without a limit in the spec, the limit of the pods counts, because a LimitRange may have set it.
+    Without a limit in the spec, the limit of the pods counts, because a LimitRange may have set it. Memory that
+    can grow counts with its maximum.
     """
     limit = get_object(spec.resources, "limits").get("memory") or next((pod.memory_limit for pod in pods), None)
     limit_bytes = parse_quantity(str(limit))
     if not limit_bytes:
         return None
+    if spec.max_bytes and (most_bytes := spec.autoscaling.max_memory or 0) > limit_bytes:
+        limit, limit_bytes = f"at most {format_quantity(most_bytes)}", most_bytes
     max_bytes = spec.max_bytes or limit_bytes // 2
     if max_bytes + OVERHEAD_BYTES <= limit_bytes:
         return None
@@ -40,6 +43,17 @@ def describe_oversize(spec: Spec, pods: Sequence[PodView]) -> str | None:
         f"{size}, and a replica needs {OVERHEAD_BYTES // MEBIBYTE}Mi more, but the memory limit is {limit}. So the "
         f"replicas run out of memory before the store is full; give them {advised_mebibytes}Mi, or lower maxBytes"
     )
+
+
+def read_memory(spec: Spec, section: Literal["requests", "limits"]) -> int | None:
+    """Return the memory in `spec.resources` in bytes, or None if it is not set."""
+    return parse_quantity(str(get_object(spec.resources, section).get("memory")))
+
+
+def format_quantity(amount_bytes: int) -> str:
+    """Return an exact quantity of Kubernetes, such as `512Mi`."""
+    suffix = next(suffix for suffix in ("Gi", "G", "Mi", "M", "") if amount_bytes % int(_FACTORS[suffix]) == 0)
+    return f"{amount_bytes // int(_FACTORS[suffix])}{suffix}"
 
 
 def parse_quantity(text: str) -> int | None:

@@ -9,7 +9,7 @@ from typing import Final
 
 from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.outcome import Replicas
-from sharedlogkv_operator.core.model.pods import PodView
+from sharedlogkv_operator.core.model.pods import PendingChange, PodView
 from sharedlogkv_operator.core.model.starts import REPLAYING
 from sharedlogkv_operator.core.reasons import Reason
 
@@ -19,7 +19,7 @@ MAX_TROUBLES_SHOWN: Final = 3
 def find_rollout(replicas: Replicas, *, now: datetime) -> Finding | None:
     """Describe how the pods differ from the spec. Return None if all desired pods are up to date and available."""
     progress = _describe_progress(replicas)
-    if progress is None or replicas.wanted == 0 or not replicas.deployment.is_observed:
+    if progress is None or replicas.wanted == 0 or not replicas.deployment.is_template_observed:
         return progress
     for pod in _select_latest_pods(replicas):
         reason, message = replicas.unready.get(pod.name, ("", ""))
@@ -69,11 +69,13 @@ def _describe_progress(replicas: Replicas) -> Finding | None:
             f"write at the same time; {updated} of {wanted} have changed"
         )
         return Finding(Reason.WRITE_MODE_CHANGING, message + troubles)
+    if deployment.pending_change is PendingChange.UNKNOWN and 0 < deployment.replicas == deployment.updated:
+        return Finding(Reason.PROGRESSING, "Kubernetes has not seen the latest change of the Deployment yet")
     if has_old_pods(replicas):
-        old = deployment.replicas - deployment.updated if deployment.is_observed else deployment.replicas
+        old = deployment.replicas - deployment.updated if deployment.is_template_observed else deployment.replicas
         message = f"{old} of {deployment.replicas} pods still have an earlier template"
         return Finding(Reason.ROLLING_OUT, message + troubles)
-    if not deployment.is_observed or min(updated, available) < wanted:
+    if not deployment.is_template_observed or min(updated, available) < wanted:
         return Finding(Reason.REPLICAS_NOT_READY, f"{available} of {wanted} replicas serve{troubles}")
     return None
 
@@ -81,7 +83,7 @@ def _describe_progress(replicas: Replicas) -> Finding | None:
 def has_old_pods(replicas: Replicas) -> bool:
     """Return True if a pod may have an earlier template."""
     deployment = replicas.deployment
-    return deployment.replicas > 0 and (not deployment.is_observed or deployment.updated < deployment.replicas)
+    return deployment.replicas > 0 and (not deployment.is_template_observed or deployment.updated < deployment.replicas)
 
 
 def describe_troubles(replicas: Replicas) -> str:

@@ -8,7 +8,13 @@ from typing import Final
 
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.json_fields import get_object
-from sharedlogkv_operator.core.model.conditions import TOPIC_NOTICES, Condition, ConditionStatus, format_time
+from sharedlogkv_operator.core.model.conditions import (
+    STEP_NOTICES,
+    TOPIC_NOTICES,
+    Condition,
+    ConditionStatus,
+    format_time,
+)
 from sharedlogkv_operator.core.model.outcome import Event
 from sharedlogkv_operator.core.model.resource import Identity
 from sharedlogkv_operator.core.reasons import Reason
@@ -41,6 +47,8 @@ class EventReason(Enum):
     that makes `ScalingEffective` False, are also events when they begin."""
     SCALE_IGNORED = "ScaleIgnored"
     """Warning: `spec.replicas` has changed, as by `kubectl scale`, but the autoscaler sets the number."""
+    MEMORY_CHANGED = "MemoryChanged"
+    """The replicas get another memory limit, because of `autoscaling.maxMemory`."""
     LEADER_TRANSFERRED = "LeaderTransferred"
     """The pod in `sharedlog.dev/transfer-leader` has become the leader."""
     LEADER_TRANSFER_FAILED = "LeaderTransferFailed"
@@ -92,7 +100,9 @@ CONDITIONS_WITH_EVENTS: Final = (
     "Deprecated",
     "FieldsIgnored",
     "Oversized",
+    "ReplicaWarning",
     *TOPIC_NOTICES,
+    *STEP_NOTICES,
 )
 
 SILENT_REASONS: Final = frozenset({Reason.PROGRESSING.value, Reason.LEADER_UNKNOWN.value, Reason.BACKUP_PENDING.value})

@@ -6,6 +6,7 @@ The store's status quotes the problems, so that users need not search the pods f
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from enum import Enum, auto
 from typing import Final
 
 from sharedlogkv_operator.core import constants
@@ -24,6 +25,17 @@ after about a minute."""
 
 SECOND_UPDATE_SECONDS: Final = 2
 
+MEMORY_LABEL: Final = f"{constants.GROUP}/applied-memory"
+"""A label of the Deployment: the memory limit that the operator has chosen, if it is above the spec's."""
+
+
+class PendingChange(Enum):
+    """The kind of change that the Deployment controller has not seen yet."""
+
+    TEMPLATE = auto()
+    OTHER = auto()  # such as the number of replicas
+    UNKNOWN = auto()  # made before the operator started
+
 
 @dataclass(frozen=True, slots=True)
 class DeploymentView:
@@ -40,6 +52,8 @@ class DeploymentView:
         deadline_seconds: the progress deadline.
         is_overdue: the rollout has made no progress within the deadline.
         is_paused: no rollout proceeds until the Deployment is resumed.
+        pending_change: counts only without `is_observed`; see `core.children.template_tracker`.
+        grown_memory: value of `MEMORY_LABEL`; empty if it is not set.
     """
 
     is_observed: bool
@@ -52,6 +66,13 @@ class DeploymentView:
     deadline_seconds: int = DEFAULT_DEADLINE_SECONDS
     is_overdue: bool = False
     is_paused: bool = False
+    pending_change: PendingChange = PendingChange.TEMPLATE
+    grown_memory: str = ""
+
+    @property
+    def is_template_observed(self) -> bool:
+        """True if the counts refer to the latest pod template."""
+        return self.is_observed or self.pending_change is PendingChange.OTHER
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,6 +96,9 @@ class PodView:
         launch_seconds: the time from the pod's creation until the replica's container ran; 0 after a restart.
         node: name of the pod's node; empty until it is scheduled.
         zone: the zone in the pod's labels, which Kubernetes sets from 1.35 on; otherwise empty.
+        ready_since: the time since which the pod is ready; None if it is not ready.
+        was_oom_killed: the latest end of the replica's container was a kill for lack of memory.
+        is_unschedulable: the scheduler has found no node for the pod.
     """
 
     name: str
@@ -93,6 +117,9 @@ class PodView:
     launch_seconds: float = 0.0
     node: str = ""
     zone: str = ""
+    ready_since: datetime | None = None
+    was_oom_killed: bool = False
+    is_unschedulable: bool = False
 
 
 def view_deployment(deployment: JsonObject) -> DeploymentView:
@@ -114,6 +141,7 @@ def view_deployment(deployment: JsonObject) -> DeploymentView:
         deadline_seconds=_integer(spec.get("progressDeadlineSeconds")) or DEFAULT_DEADLINE_SECONDS,
         is_overdue=get_object(conditions, "Progressing").get("reason") == "ProgressDeadlineExceeded",
         is_paused=bool(spec.get("paused")),
+        grown_memory=str(get_object(metadata, "labels").get(MEMORY_LABEL, "")),
     )
 
 
@@ -194,6 +222,7 @@ def _view_pod(pod: JsonObject) -> PodView:
     ready, created = get_object(conditions, "Ready"), _parse_time(metadata.get("creationTimestamp"))
     is_ready = ready.get("status") == "True"
     owners = [owner for owner in get_objects(metadata, "ownerReferences") if owner.get("kind") == "ReplicaSet"]
+    replica = next((container for container in containers if container.get("name") == constants.CONTAINER), {})
     return PodView(
         name=str(metadata.get("name")),
         ip=find_address(pod),
@@ -208,14 +237,20 @@ def _view_pod(pod: JsonObject) -> PodView:
         unready_since=None if is_ready else _parse_time(ready.get("lastTransitionTime")) or created,
         has_restarted=any(container.get("restartCount") for container in containers),
         memory_limit=_read_memory_limit(pod),
-        launch_seconds=_measure_launch(containers, created),
+        launch_seconds=_measure_launch(replica, created),
         node=str(get_object(pod, "spec").get("nodeName", "")),
         zone=str(get_object(metadata, "labels").get("topology.kubernetes.io/zone", "")),
+        ready_since=_parse_time(ready.get("lastTransitionTime")) if is_ready else None,
+        was_oom_killed=_read_last_end(replica).get("reason") == "OOMKilled",
+        is_unschedulable=get_object(conditions, "PodScheduled").get("reason") == "Unschedulable",
     )
 
 
-def _measure_launch(containers: Sequence[JsonObject], created: datetime | None) -> float:
-    replica = next((container for container in containers if container.get("name") == constants.CONTAINER), {})
+def _read_last_end(container: JsonObject) -> JsonObject:
+    return get_object(container, "state", "terminated") or get_object(container, "lastState", "terminated")
+
+
+def _measure_launch(replica: JsonObject, created: datetime | None) -> float:
     started = _parse_time(get_object(replica, "state", "running").get("startedAt"))
     if started is None or created is None or replica.get("restartCount"):
         return 0.0

@@ -166,6 +166,7 @@ class Autoscaling(ApiStruct, frozen=True):
     read_utilization: int
     behavior: ScalingBehavior
     max_broker_egress_bytes_per_second: int | None = None
+    max_memory: int | None = None  # in bytes
 
 
 class PodTemplate(ApiStruct, frozen=True):
@@ -182,6 +183,9 @@ class PodTemplate(ApiStruct, frozen=True):
     service_account_name: str | None = None
     automount_service_account_token: bool = False
     runtime_class_name: str | None = None
+    dns_policy: str | None = None
+    dns_config: JsonObject | None = None
+    host_aliases: Sequence[JsonObject] | None = None
     security_context: Mapping[str, object] = {}
     container_security_context: Mapping[str, object] = {}
     env: Sequence[JsonObject] = ()
@@ -226,6 +230,10 @@ class ServiceSpec(ApiStruct, frozen=True):
     move_clients: bool = True
     annotations: Mapping[str, str] = {}
     load_balancer_class: str | None = None
+    load_balancer_source_ranges: Sequence[str] = ()
+    external_traffic_policy: str | None = None
+    ip_family_policy: str | None = None
+    ip_families: Sequence[str] = ()
 
 
 class EtcdSpec(ApiStruct, frozen=True):
@@ -508,6 +516,7 @@ class Resource(PartialResource):
         ignored: the fields that have no effect.
         next_topic_name: the stored `topic.name` if it is not the bound topic, as during a rescue. `spec` always names
             the bound topic, so no step acts on the other one by mistake.
+        grown_memory: the memory limit in `spec.resources` if the operator has put it there; see `core.memory`.
     """
 
     spec: Spec
@@ -515,6 +524,7 @@ class Resource(PartialResource):
     deprecations: tuple[str, ...] = ()
     ignored: IgnoredFields = IgnoredFields()
     next_topic_name: str | None = None
+    grown_memory: str | None = None
 
     @property
     def access_secret_names(self) -> list[str]:

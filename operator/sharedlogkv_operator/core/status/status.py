@@ -46,6 +46,7 @@ KEPT_FIELDS: Final = (
     "restore",
     "rescue",
     "tls",
+    "memory",
 )
 """These fields keep their value if a pass could not observe them."""
 
@@ -102,6 +103,10 @@ def build_status(
         status["progress"] = outcome.progress.to_json()
     if outcome.client_trust is not None:
         status["tls"] = outcome.client_trust.to_json()
+    if outcome.memory:
+        status["memory"] = outcome.memory
+    elif outcome.memory is not None:
+        status.pop("memory", None)
     if outcome.replicas is not None:
         status.pop("starts", None)
         status |= _build_replica_fields(outcome.replicas, previous)
