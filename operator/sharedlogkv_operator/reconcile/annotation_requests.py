@@ -52,6 +52,7 @@ class AnnotationRequest(ABC):
             if self._now() < self._first_seen[uid][1] + self.deadline:
                 return replace(outcome, requeue_seconds=ANNOTATION_RETRY_SECONDS)
             result = self._fail(value, f"given up after {int(self.deadline.total_seconds())} s: {result}")
+        del self._first_seen[uid]  # The user may repeat the request before the next pass.
         finished = (*outcome.finished_annotations, self.annotation)
         return replace(outcome, events=(*outcome.events, result), finished_annotations=finished)
 

@@ -92,6 +92,17 @@ async def test_a_failed_transfer_is_retried_for_a_minute_and_then_reported() -> 
     assert world.requests == {}
 
 
+async def test_a_failed_request_that_is_repeated_at_once_has_its_own_minute() -> None:
+    world = await led()
+    for _ in range(2):
+        world.annotate({ANNOTATION: "store-1-b"})
+        await world.reconcile()
+        assert ANNOTATION in world.requests
+        world.wait(61)
+        await world.reconcile()
+        assert world.requests == {}
+
+
 async def test_a_pod_that_is_not_ready_yet_is_waited_for() -> None:
     world = await led()
     world.kube.pods[1]["status"]["conditions"][0]["status"] = "False"
