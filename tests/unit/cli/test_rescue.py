@@ -86,6 +86,12 @@ def test_the_repetition_of_a_finished_rescue_does_nothing(changes):
     assert not needs_rescue(finished, observe(replica(writes="Accepted")), changes)
 
 
+@pytest.mark.parametrize(("reason", "is_finished"), [("StoreFull", True), ("RollingOut", False)])
+def test_the_rescue_of_a_full_store_ends(reason, is_finished):
+    ready = {"type": "Ready", "status": "False", "reason": reason, "observedGeneration": 2}
+    assert Progress({"metadata": {"generation": 2}, "status": {"conditions": [ready]}}).is_finished is is_finished
+
+
 def test_the_source_is_complete_and_then_has_the_most_records():
     found = observe(replica(9, complete=False), replica(6), replica(7, position=1), replica(7, position=2))
     planned = plan(build_progress(), found)

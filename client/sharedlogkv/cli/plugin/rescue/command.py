@@ -65,7 +65,7 @@ async def _rescue(store: RescuedStore, options: RescueOptions) -> None:
     summary = await _restore(store, plan, options)
     streams.note("the data is restored; waiting for the store to be Ready")
     async for now in store.poll(options.wait_seconds, awaited="the condition Ready"):
-        if not now.rescue and now.find_condition("Ready").get("status") == "True":
+        if now.is_finished:
             break
     _show_result(options, plan, summary)
 

@@ -9,6 +9,7 @@ from sharedlogkv.cli.plugin.kubectl import Manifest
 from sharedlogkv.cli.plugin.rescue.patches import apply_patch
 
 ANNOTATION: Final = "sharedlog.dev/rescue"
+_LIMIT_REASONS: Final = ("StoreFull", "Overloaded", "IdempotencyWindowFull")
 _MEMBERS: Final = {
     "topicId": ("topic_id", str),
     "run": ("run", str),
@@ -86,6 +87,12 @@ class Progress:
         request = self.request
         is_leaving = request is not None and request.topic_id == self.topic["id"]
         return self.rescue.get("state") == "Restoring" and not is_leaving
+
+    @property
+    def is_finished(self) -> bool:
+        """True if the rescue has ended, and the store is Ready or only at a limit. A full store stays full."""
+        ready = self.find_condition("Ready")
+        return not self.rescue and (ready.get("status") == "True" or ready.get("reason") in _LIMIT_REASONS)
 
     @property
     def awaits_data(self) -> bool:
