@@ -106,6 +106,7 @@ def started(command, folder, environ):
 def test_one_installation_stores_a_key_and_starts_the_operator(repository, tmp_path, environ, install):
     programs = install(repository, tmp_path, environ)
     assert {read_version(programs / name, environ) for name in PROGRAMS} == {name_version(repository)}
+    assert run(str(programs / "kubectl_complete-slkv"), "resu", environ=environ).split() == ["resume", ":4"]
     with started([programs / "slkv", "serve", "--port=0", "--etcd-port=0"], tmp_path, environ) as line:
         url = re.search(r"http://[\d.:]+", line)[0]
         run(str(programs / "slkv"), "--url", url, "put", "greeting", "hello", environ=environ)

@@ -10,7 +10,7 @@ from typing import Any, Final
 from sharedlogkv import __version__
 from sharedlogkv.cli import argument_types as types
 from sharedlogkv.cli import completion, serve
-from sharedlogkv.cli.options import backups, changes, export, keys, plans, programs, rescue, scopes
+from sharedlogkv.cli.options import backups, changes, export, keys, lifecycle, plans, programs, rescue, scopes
 from sharedlogkv.cli.options.command import Command, Parser, UsageError
 from sharedlogkv.cli.options.local import add_local_commands
 from sharedlogkv.commit import add_version_option
@@ -82,7 +82,8 @@ def parse_arguments(words: Sequence[str], environ: Mapping[str, str], *, is_plug
 
 
 def _finish(arguments: argparse.Namespace, words: Sequence[str]) -> None:
-    if (command := COMMANDS.get(arguments.command)) is None:
+    commands = (*COMMANDS.values(), *lifecycle.COMMANDS)
+    if (command := next((each for each in commands if each.name == arguments.command), None)) is None:
         return
     try:
         scopes.finish(arguments)
@@ -104,7 +105,8 @@ def _list_commands(*, is_plugin: bool) -> list[Command]:
     if not is_plugin:
         return [*COMMANDS.values(), Command("status", "show whether each URL serves")]
     console = Command("console", "serve the store's web console on this machine until Ctrl-C", add_options=_add_console)
-    return [*COMMANDS.values(), Command("status", "show the store's state, and what to do"), console, rescue.COMMAND]
+    status = Command("status", "show the store's state, and what to do")
+    return [*COMMANDS.values(), status, *lifecycle.COMMANDS, console, rescue.COMMAND]
 
 
 def _select_commands(words: Sequence[str], *, is_plugin: bool) -> list[Command]:

@@ -62,8 +62,11 @@ def _find_plugin_function(arguments: argparse.Namespace) -> str | None:
         return "plugin.backup:request_backup"
     if arguments.command == "backup" and arguments.consistency == "eventual":
         return "plugin.eventual_backup:save_best_pod"
+    if arguments.command in ("restart", "suspend", "resume", "promote"):
+        return "plugin.lifecycle.command:run_operation"
     return {
         "console": "plugin.console:serve_console",
+        "logs": "plugin.logs.command:show_logs",
         "rescue": "plugin.rescue.command:rescue_store",
         "status": "plugin.status:show_store",
     }.get(arguments.command)

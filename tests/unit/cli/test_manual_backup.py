@@ -24,11 +24,10 @@ class ScriptedKubectl:
     async def create_job(self, name, *, cron_job):
         self.job = name
 
+    async def find(self, name):
+        return {"metadata": {"name": self.job, "uid": "job"}, "status": {}} if self.polls else None
+
     async def get(self, kind, *selectors):
-        if kind.startswith("job/"):
-            if not self.polls:
-                raise CommandFailed(f'jobs.batch "{self.job}" not found')
-            return {"metadata": {"name": self.job, "uid": "job"}, "status": {}}
         if kind == "pods":
             return {"items": self.polls.pop(0)}
         lists = {"cronjobs": [{"spec": {}}], "events": self.events}

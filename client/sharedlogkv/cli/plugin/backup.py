@@ -55,7 +55,7 @@ async def _check_cron_job(store: StoreResource) -> None:
 async def _wait_for_result(store: StoreResource, job_name: str) -> Manifest:
     """Return the result that the Job's command has written. The Job's own deadline limits the wait."""
     kubectl, noted = store.kubectl, set[str]()
-    while job := await _find_job(kubectl, job_name):
+    while job := await kubectl.find(f"job/{job_name}"):
         pods = (await kubectl.get("pods", f"--selector=batch.kubernetes.io/job-name={job_name}"))["items"]
         ends = [state["terminated"] for state in map(_find_state, pods) if "terminated" in state]
         ends.sort(key=lambda end: end.get("finishedAt") or "")
@@ -73,15 +73,6 @@ async def _wait_for_result(store: StoreResource, job_name: str) -> Manifest:
         noted |= notes
         await asyncio.sleep(POLL_SECONDS)
     return _read_recorded_result(await kubectl.get(f"{RESOURCE}/{store.name}"), job_name)
-
-
-async def _find_job(kubectl: Kubectl, name: str) -> Manifest | None:
-    try:
-        return await kubectl.get(f"job/{name}")
-    except CommandFailed as error:
-        if str(error).endswith(f'"{name}" not found'):
-            return None
-        raise
 
 
 def _check_job(job: Manifest, live_pods: Sequence[Manifest], ends: Sequence[Manifest]) -> None:

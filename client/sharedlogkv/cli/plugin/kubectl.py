@@ -6,7 +6,7 @@ import json
 import os
 import re
 import signal
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -53,6 +53,37 @@ class Kubectl:
             raise _build_failure(errors)
         manifest: Manifest = json.loads(output)
         return manifest
+
+    async def find(self, name: str) -> Manifest | None:
+        """Return the object `KIND/NAME`, or None if it does not exist."""
+        try:
+            return await self.get(name)
+        except CommandFailed as error:
+            if error.status is ExitStatus.FAILED and str(error).endswith('" not found'):
+                return None
+            raise
+
+    async def read_log(self, pod: str, options: Sequence[str], receive: Callable[[str], None], *, follow: bool) -> None:
+        """Pass each line of `kubectl logs` to `receive`. Without `follow`, the timeout limits each silence."""
+        async with self._start("logs", f"pod/{pod}", *options, f"--follow={str(follow).lower()}") as process:
+            assert process.stdout is not None
+            rest = b""
+            try:
+                while True:
+                    async with contextlib.nullcontext() if follow else self._limit_time("logs"):
+                        if not (chunk := await process.stdout.read(1 << 16)):
+                            break
+                    *lines, rest = (rest + chunk).split(b"\n")
+                    for line in lines:
+                        receive(line.decode(errors="replace"))
+                _, errors = await process.communicate()
+            finally:
+                _kill(process)
+                await process.communicate()  # asyncio reports the end of a process only after its output was read.
+        if process.returncode:
+            raise _build_failure(errors)
+        if rest:
+            receive(rest.decode(errors="replace"))
 
     async def create_job(self, name: str, *, cron_job: str) -> None:
         """Create a Job from the template of a CronJob."""
@@ -103,9 +134,7 @@ class Kubectl:
         try:
             yield process
         finally:
-            if process.returncode is None:
-                with contextlib.suppress(ProcessLookupError):
-                    os.killpg(process.pid, signal.SIGKILL)  # A login plugin that waits would keep the pipes open.
+            _kill(process)
             await process.wait()
 
     @contextlib.asynccontextmanager
@@ -119,6 +148,12 @@ class Kubectl:
                 "check your login and the cluster with `kubectl get slkv`, or raise --timeout"
             )
             raise CommandFailed(message, ExitStatus.UNAVAILABLE) from error
+
+
+def _kill(process: asyncio.subprocess.Process) -> None:
+    if process.returncode is None:
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(process.pid, signal.SIGKILL)  # A login plugin that waits would keep the pipes open.
 
 
 def _build_failure(errors: bytes) -> CommandFailed:

@@ -4,6 +4,7 @@ import contextlib
 import json
 import logging
 import os
+import select
 import stat
 import sys
 from collections.abc import Iterable, Iterator
@@ -65,6 +66,14 @@ def write(data: bytes) -> None:
         raise
     except OSError as error:
         raise CommandFailed(f"can't write the output: {error.strerror}") from error
+
+
+def require_reader() -> None:
+    """Raise `BrokenPipeError` if the reader of the output has ended. Otherwise only the next write would show this."""
+    poll = select.poll()
+    poll.register(_STDOUT_FD, select.POLLOUT)
+    if any(events & (select.POLLERR | select.POLLHUP) for _, events in poll.poll(0)):
+        raise BrokenPipeError
 
 
 def write_lines(lines: Iterable[str]) -> None:
