@@ -15,7 +15,10 @@ data:
     end
 
     -- NoLeader is not in this list, because each new store has that reason for a moment.
-    local outages = { LeaderUnreachable = true, LogUnavailable = true }
+    local outages = {
+      ForeignTransaction = true, IdempotencyWindowFull = true, LeaderUnreachable = true, LogUnavailable = true,
+      Overloaded = true, ServiceUnusable = true, WritesFailing = true,
+    }
 
     if status.observedGeneration == obj.metadata.generation then
       if active.Stalled then

@@ -14,10 +14,9 @@ VALUE = bytes(100_000)
 
 
 def ready_reason(store: Store) -> str:
-    """Return why the store is Ready."""
+    """Return the status and the reason of `Ready`."""
     ready = condition_of(store.get(), "Ready")
-    assert ready["status"] == "True", ready
-    return str(ready["reason"])
+    return f"{ready['status']}/{ready['reason']}"
 
 
 def warnings(store: Store) -> set[str]:
@@ -39,11 +38,12 @@ def test_a_full_store_warns_and_refuses_new_keys_until_others_are_deleted(make_s
         for client in clients:
             refused = client.put(b"key-10", VALUE)
             assert (refused.status, refused.json()["type"].rpartition("/")[2]) == (507, "store-full")
-        wait_until(lambda: ready_reason(store) == "StoreNearlyFull", what="the condition warns", timeout_seconds=60)
-        wait_until(lambda: "StoreNearlyFull" in warnings(store), what="an event warns", timeout_seconds=10)
+        wait_until(lambda: ready_reason(store) == "False/StoreFull", what="the store is full", timeout_seconds=60)
+        assert condition_of(store.get(), "Available")["reason"] == "StoreFull"
+        wait_until(lambda: "StoreFull" in warnings(store), what="an event warns", timeout_seconds=10)
         for number in range(5):
             assert clients[1].delete(b"key-%d" % number).status == 204
         assert clients[2].put(b"key-10", VALUE).status == 204
         past = clients[2].request("GET", "/v1/kv/key-0?revision=2&consistency=linearizable")
         assert past.status == 410, "the five deleted values do not fit into the history"
-        wait_until(lambda: ready_reason(store) == "Serving", what="the warning ends", timeout_seconds=60)
+        wait_until(lambda: ready_reason(store) == "True/Serving", what="the warning ends", timeout_seconds=60)

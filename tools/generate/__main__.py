@@ -10,7 +10,7 @@
 | dist/install.yaml | the chart |
 | `messages_pb2.py` and `messages_pb2.pyi` in the replica's `etcd_api/` | `messages.proto` beside them |
 | the pages in docs/reference/ | see `reference/` |
-| tables between `<!-- generated: NAME -->` and `<!-- end -->` | see `tables.py` and `performance.py` |
+| tables between `<!-- generated: NAME -->` and `<!-- end -->` | see `tables.py`, `runbook.py` and `performance.py` |
 """
 
 import argparse
@@ -20,7 +20,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from tools.generate import install_manifest, performance, protobuf_modules, reference
+from tools.generate import install_manifest, performance, protobuf_modules, reference, runbook
 from tools.generate.tables import TABLES
 from tools.project import CHART, CRD, REPOSITORY, VERSION
 from tools.testbed import build, machine, steps
@@ -37,9 +37,9 @@ VERSION_PLACES: Final = {
 }
 """The files that repeat the version, each with the pattern of the text before it."""
 
-PAGES_WITH_TABLES: Final = ("charts/sharedlogkv/README.md",)
+PAGES_WITH_TABLES: Final = ("charts/sharedlogkv/README.md", "docs/operations.md")
 PAGES_WITH_FIGURES: Final = ("README.md", "docs/performance.md")
-_BLOCKS: Final = {**TABLES, **performance.BLOCKS}
+_BLOCKS: Final = {**TABLES, **runbook.BLOCKS, **performance.BLOCKS}
 _TABLE: Final = re.compile(r"^(<!-- generated: (.+?) -->\n).*?^(<!-- end -->)$", re.MULTILINE | re.DOTALL)
 
 

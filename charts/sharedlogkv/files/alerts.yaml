@@ -5,7 +5,7 @@ groups:
     rules:
       - alert: SharedLogKVUnavailable
         expr: |
-          max by (namespace, store) (slkv_operator_store_condition{condition="Available", status="False", reason!="Suspended"})
+          max by (namespace, store) (slkv_operator_store_condition{condition="Available", status="False", reason!~"Suspended|StoreFull"})
         for: 2m
         labels:
           severity: critical
@@ -14,7 +14,7 @@ groups:
           runbook_url: docs/operations.md#sharedlogkvunavailable
       - alert: SharedLogKVStalled
         expr: |
-          max by (namespace, store) (slkv_operator_store_condition{condition="Stalled", status="True"})
+          max by (namespace, store) (slkv_operator_store_condition{condition="Stalled", status="True", reason!="StoreFull"})
         for: 5m
         labels:
           severity: warning
@@ -41,6 +41,7 @@ groups:
         annotations:
           summary: Store {{ $labels.namespace }}/{{ $labels.store }} cannot be checked by the operator.
           runbook_url: docs/operations.md#sharedlogkvnotobserved
+      # A store does not have this reason while its memory can grow.
       - alert: SharedLogKVNearlyFull
         expr: |
           max by (namespace, store) (slkv_operator_store_condition{condition="Ready", reason="StoreNearlyFull"})
@@ -50,6 +51,51 @@ groups:
         annotations:
           summary: Store {{ $labels.namespace }}/{{ $labels.store }} has reached 80% of its size limit.
           runbook_url: docs/operations.md#sharedlogkvnearlyfull
+      - alert: SharedLogKVFull
+        expr: |
+          max by (namespace, store) (slkv_operator_store_condition{condition="Available", reason="StoreFull"})
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: Store {{ $labels.namespace }}/{{ $labels.store }} is full, and refuses writes that add data.
+          runbook_url: docs/operations.md#sharedlogkvfull
+      - alert: SharedLogKVMemoryLimited
+        expr: |
+          max by (namespace, store) (slkv_operator_store_condition{condition="MemoryLimited", status="True"})
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: Store {{ $labels.namespace }}/{{ $labels.store }} needs memory that the operator cannot add.
+          runbook_url: docs/operations.md#sharedlogkvmemorylimited
+      - alert: SharedLogKVUpgradeHalted
+        expr: |
+          max(slkv_operator_store_condition{condition="UpgradeHalted", status="True"})
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: An upgrade has failed on one store, and the other stores wait.
+          runbook_url: docs/operations.md#sharedlogkvupgradehalted
+      - alert: SharedLogKVReplicaWarning
+        expr: |
+          max by (namespace, store) (slkv_operator_store_condition{condition="ReplicaWarning", status="True"})
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: Store {{ $labels.namespace }}/{{ $labels.store }} has a replica that reports a problem.
+          runbook_url: docs/operations.md#sharedlogkvreplicawarning
+      - alert: SharedLogKVRenewalDue
+        expr: |
+          max by (namespace, store) (slkv_operator_store_condition{condition="CertificateLimited", reason="CertificateExpiring"})
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Store {{ $labels.namespace }}/{{ $labels.store }} has a certificate that must be renewed.
+          runbook_url: docs/operations.md#sharedlogkvrenewaldue
       - alert: SharedLogKVQuotaNearlyFull
         expr: |
           max by (namespace, store, prefix) (label_replace(

@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import re
 import ssl
 import time
 from collections.abc import Mapping
@@ -22,7 +21,7 @@ from sharedlogkv_operator.core.errors import ReplicaUnreachable
 from sharedlogkv_operator.core.model.backup_status import RestoreState, RestoreStatus
 from sharedlogkv_operator.core.model.leader import LeaderReport
 from sharedlogkv_operator.core.model.log_progress import LogReport, Progress
-from sharedlogkv_operator.core.model.replica_warnings import WARNING_REASONS
+from sharedlogkv_operator.core.model.replica_warnings import parse_warnings
 from sharedlogkv_operator.core.model.resource import WriteMode
 from sharedlogkv_operator.core.model.size_report import SizeReport
 from sharedlogkv_operator.core.model.starts import Start
@@ -37,9 +36,6 @@ CONNECTIONS_LIMIT: Final = 64
 
 KEEP_ALIVE_SECONDS: Final = 20.0
 CONTEXTS_LIMIT: Final = 512
-
-_NEEDED_MEMORY: Final = re.compile(r"needs about (\d+) MiB")
-"""Replicas of all releases state the amount like this in the message of `MemoryTooLow`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,6 +63,7 @@ class ReplicaStatus:
         has_map: True if the replica reports a map. Earlier releases report none.
         is_last_copy: True if the map may have data that the log can't give back.
         are_writes_stopped: True if the replica refuses writes for a rescue.
+        refusals: the causes for which the replica keeps refusing requests, as messages by reason.
         size: the size of the store, and the need for memory.
     """
 
@@ -91,6 +88,7 @@ class ReplicaStatus:
     is_last_copy: bool = False
     are_writes_stopped: bool = False
     size: SizeReport | None = None
+    refusals: Mapping[Reason, str] = field(default_factory=dict)
 
 
 class ReplicaClient(Protocol):
@@ -258,6 +256,7 @@ class _Document(msgspec.Struct, rename="camel"):
     store: _Store | None = None
     ownership: _Ownership | None = None
     warnings: tuple[_Warning, ...] = ()
+    refusals: tuple[_Warning, ...] = ()
     apis: tuple[str, ...] = ()
     features: tuple[str, ...] = ()
     restore: _Restore | None = None
@@ -267,13 +266,6 @@ class _Document(msgspec.Struct, rename="camel"):
     map: _Map | None = None
     writes: str | None = None
     memory_short: bool = False
-
-    def to_size_report(self) -> SizeReport | None:
-        if self.store is None:
-            return None
-        needed = _NEEDED_MEMORY.search(self.message) if self.reason == Reason.MEMORY_TOO_LOW.value else None
-        needed_bytes = int(needed[1]) << 20 if needed else None
-        return SizeReport(self.store.size_bytes, self.store.max_bytes, self.memory_short, needed_bytes)
 
     def to_log_report(self) -> LogReport | None:
         if self.log.id is None:
@@ -292,7 +284,7 @@ class _Document(msgspec.Struct, rename="camel"):
 
 
 def parse_replica_status(document: object) -> ReplicaStatus:
-    """Parse a /status document. Unknown fields and warnings are ignored, because the replica may be newer.
+    """Parse a /status document. Unknown fields are ignored, because the replica may be newer.
 
     Raises:
         ReplicaUnreachable: a field is missing or has the wrong type.
@@ -302,7 +294,6 @@ def parse_replica_status(document: object) -> ReplicaStatus:
     except msgspec.ValidationError as error:
         raise ReplicaUnreachable(f"its /status is invalid, perhaps its image has another version: {error}") from error
     store, ownership = parsed.store, parsed.ownership
-    messages = {warning.reason: warning.message for warning in parsed.warnings}
     return ReplicaStatus(
         parsed.ready,
         parsed.reason,
@@ -313,7 +304,8 @@ def parse_replica_status(document: object) -> ReplicaStatus:
         load=parsed.load.to_sample(parsed.log) if parsed.load else None,
         size_ratio=store.size_bytes / store.max_bytes if store and store.max_bytes else 0.0,
         ownership=OwnershipReport(ownership.owner, ownership.topic_id, ownership.store_id) if ownership else None,
-        warnings={reason: messages[reason.value] for reason in WARNING_REASONS if reason.value in messages},
+        warnings=parse_warnings((each.reason, each.message) for each in parsed.warnings),
+        refusals=parse_warnings((each.reason, each.message) for each in parsed.refusals),
         log_unavailable_seconds=parsed.log.unavailable_seconds,
         has_etcd_api="etcd" in parsed.apis,
         features=parsed.features,
@@ -324,7 +316,7 @@ def parse_replica_status(document: object) -> ReplicaStatus:
         has_map=parsed.map is not None,
         is_last_copy=parsed.map is not None and parsed.map.last_copy,
         are_writes_stopped=parsed.writes in ("Stopping", "Stopped"),
-        size=parsed.to_size_report(),
+        size=SizeReport(store.size_bytes, store.max_bytes, parsed.memory_short) if store else None,
     )
 
 

@@ -54,9 +54,18 @@ class Reason(Enum):
     WRITES_THROTTLED = "WritesThrottled"
     RECORDS_LEFT_OUT = "RecordsLeftOut"
 
+    # A replica warns of another problem.
+    QUOTAS_NOT_ENFORCED = "QuotasNotEnforced"
+    UNKNOWN_WARNING = "UnknownWarning"
+
+    # The load is too high.
+    OVERLOADED = "Overloaded"
+    IDEMPOTENCY_WINDOW_FULL = "IdempotencyWindowFull"
+
     # A change is in progress.
     PROGRESSING = "Progressing"
     ROLLING_OUT = "RollingOut"
+    SCALING_DOWN = "ScalingDown"
     REPLICAS_NOT_READY = "ReplicasNotReady"
     WRITE_MODE_CHANGING = "WriteModeChanging"
     RESTORING = "Restoring"
@@ -70,6 +79,8 @@ class Reason(Enum):
     KAFKA_UNAVAILABLE = "KafkaUnavailable"
     KUBE_UNAVAILABLE = "KubeUnavailable"
     LOG_UNAVAILABLE = "LogUnavailable"
+    WRITES_FAILING = "WritesFailing"
+    SERVICE_UNUSABLE = "ServiceUnusable"
     LEADER_UNREACHABLE = "LeaderUnreachable"
     TOPIC_ABSENT = "TopicAbsent"
 

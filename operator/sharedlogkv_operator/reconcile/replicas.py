@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from msgspec import structs
@@ -17,9 +18,10 @@ from sharedlogkv_operator.core.children.manifests import (
     build_selector_text,
 )
 from sharedlogkv_operator.core.children.scaling import count_replicas
+from sharedlogkv_operator.core.children.template_tracker import TemplateTracker
 from sharedlogkv_operator.core.children.write_mode import parse_template_mode
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable, ReplicaUnreachable
-from sharedlogkv_operator.core.json_fields import get_object
+from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.features import list_unsupported_fields
 from sharedlogkv_operator.core.model.leader import Leader, find_deletion_costs, find_leader
@@ -29,11 +31,11 @@ from sharedlogkv_operator.core.model.pods import (
     PodView,
     find_address,
     read_template_variables,
-    view_deployment,
     view_pods,
 )
-from sharedlogkv_operator.core.model.replica_warnings import MapReport, select_warnings
-from sharedlogkv_operator.core.model.resource import Identity, Resource, SecretRole, WriteMode
+from sharedlogkv_operator.core.model.replica_warnings import OUTAGE_GRACE_SECONDS, MapReport, select_warnings
+from sharedlogkv_operator.core.model.resource import Consistency, Identity, Resource, SecretRole, WriteMode
+from sharedlogkv_operator.core.model.service import find_service_problem
 from sharedlogkv_operator.core.model.starts import REPLAYING, describe_progress
 from sharedlogkv_operator.core.model.topic_owner import TopicOwner, find_topic_owner
 from sharedlogkv_operator.core.reasons import Reason
@@ -44,6 +46,8 @@ from sharedlogkv_operator.reconcile.children import name_owner
 MAX_OWNER_LAG_SECONDS: Final = 5
 """A replica with a larger lag may have missed a take-over, for example because it can't reach Kafka."""
 
+_CONSISTENCIES_WITH_LOG: Final = (Consistency.BOUNDED, Consistency.LINEARIZABLE)
+
 
 class ReplicaObserver:
     """Reads the state of a store's replicas. Its only write marks the leader's pod."""
@@ -53,6 +57,7 @@ class ReplicaObserver:
         self._kube = kube
         self._replica_client = replica_client
         self._logins: dict[tuple[str, str], ReplicaLogin] = {}
+        self._templates = TemplateTracker()
 
     async def check(self, resource: Resource, outcome: Outcome) -> Outcome:
         """Add the state of the replicas to the outcome. They may serve although a child could not be applied.
@@ -67,19 +72,19 @@ class ReplicaObserver:
         except (KubeRefused, KubeUnavailable) as error:
             return replace(outcome, problem=outcome.problem or Finding(Reason.KUBE_UNAVAILABLE, str(error)))
         if replicas is None or replicas is outcome.replicas:
-            return replace(outcome, replicas=replicas)
+            return replace(outcome, replicas=replicas, lacks_deployment=replicas is None)
         if replicas.leadership is not None:
             await self._mark_leader(resource.identity, replicas.pods, replicas.leadership.leader)
         if replicas.topic_owner is not None and replicas.topic_owner.is_ours:
             binding = structs.replace(binding, store_id=replicas.topic_owner.store_id)
         if any(warning.reason is Reason.BEGINNING_LOST for warning in replicas.warnings):
             binding = structs.replace(binding, beginning_lost=True)  # the operator may be unable to ask Kafka
-        return replace(outcome, replicas=replicas, binding=binding)
+        return replace(outcome, replicas=replicas, binding=binding, lacks_deployment=False)
 
     async def observe(self, resource: Resource, *, earlier: Replicas | None = None) -> Replicas | None:
         """Return the state of the replicas, or None if the store has no Deployment.
 
-        This returns `earlier` if the Deployment has not changed since.
+        This returns `earlier` if the Deployment and the state of the Service have not changed since.
 
         Raises:
             KubeUnavailable, KubeRefused: the pods can't be listed.
@@ -89,7 +94,8 @@ class ReplicaObserver:
         if deployment is None or not is_owned_or_adoptable(deployment, resource):
             return None
         version = str(get_object(deployment, "metadata").get("resourceVersion"))
-        if earlier is not None and earlier.deployment_version == version:
+        service_problem = await self._find_service_problem(identity, deployment)
+        if earlier is not None and (earlier.deployment_version, earlier.service_problem) == (version, service_problem):
             return earlier
         modes = {mode.value: mode for mode in WriteMode}
         write_mode = modes.get(parse_template_mode(deployment) or "", resource.spec.write_mode)
@@ -110,7 +116,7 @@ class ReplicaObserver:
             leadership = find_leader({name: s.leadership for name, s in statuses.items() if s.leadership is not None})
         return Replicas(
             wanted=count_replicas(resource.spec, deployment),
-            deployment=view_deployment(deployment),
+            deployment=self._templates.view(deployment),
             troubles=tuple(dict.fromkeys(trouble for trouble, _ in reports if trouble)),
             lag_seconds=max((status.lag_seconds for status in ready.values()), default=None),
             write_mode=write_mode,
@@ -136,6 +142,11 @@ class ReplicaObserver:
             are_writes_stopped=any(status.are_writes_stopped for status in ready.values()),
             accepts_writes=any("rescue" in each.features and not each.are_writes_stopped for each in ready.values()),
             deployment_version=version,
+            refusals=select_warnings({name: _list_refusals(each) for name, each in ready.items()}, ready_pods=ready),
+            are_all_overloaded=bool(ready) and all(Reason.OVERLOADED in each.refusals for each in ready.values()),
+            service_problem=service_problem,
+            do_reads_need_log=resource.spec.reads.default_consistency in _CONSISTENCIES_WITH_LOG,
+            lacks_service_certificate=any("serviceCertificate" not in each.features for each in ready.values()),
             sizes={name: status.size for name, status in statuses.items() if status.size is not None},
         )
 
@@ -177,8 +188,15 @@ class ReplicaObserver:
         return self._logins.get(key)
 
     def forget(self, namespace: str, name: str) -> None:
-        """Drop the credentials of a store that no longer exists."""
+        """Drop what is known of a store that no longer exists."""
         self._logins.pop((namespace, name), None)
+        self._templates.forget(namespace, name)
+
+    async def _find_service_problem(self, identity: Identity, deployment: JsonObject) -> str:
+        read = partial(self._kube.get_child, "Service", identity.namespace, identity.name)
+        if not find_service_problem(await read(), deployment):
+            return ""
+        return find_service_problem(await read(fresh=True), deployment)  # the cache lacks foreign and new objects
 
     async def _mark_leader(self, identity: Identity, pods: Sequence[PodView], leader: Leader | None) -> None:
         """Set deletion costs so that the leader's pod stops last. This only saves elections, so errors are logged."""
@@ -212,6 +230,12 @@ class ReplicaObserver:
             return ("" if pod.is_ready else str(error)), None
         progress = describe_progress(status.start) if status.reason == REPLAYING else ""
         return ("" if status.is_ready else f"{status.reason}: {status.message}{progress}"), status
+
+
+def _list_refusals(status: ReplicaStatus) -> Mapping[Reason, str]:
+    if status.log_unavailable_seconds < OUTAGE_GRACE_SECONDS:
+        return status.refusals
+    return {**status.refusals, Reason.LOG_UNAVAILABLE: "it can't reach Kafka, so its data may be old"}
 
 
 def _collect_warnings(

@@ -231,7 +231,7 @@ PROBLEMS: Final = {
         "The store is full",
         cause="The write would exceed `maxBytes`, a quota, or the leader's memory; `detail` has the numbers if you "
         "may read the keys. Writes that add no bytes still work.",
-        remedy="Delete keys, or have the limit raised (docs/operations.md#storenearlyfull).",
+        remedy="Delete keys, or have the limit raised (docs/operations.md#storefull).",
     ),
     "take-over-refused": ProblemKind(
         409,

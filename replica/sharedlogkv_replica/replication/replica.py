@@ -36,6 +36,7 @@ from sharedlogkv_replica.replication.follow.follower import Follower
 from sharedlogkv_replica.replication.follow.load_shedding import LoadShedder
 from sharedlogkv_replica.replication.follow.log_monitor import LogMonitor
 from sharedlogkv_replica.replication.leadership.take_over import TakeOver
+from sharedlogkv_replica.replication.refusals import RefusalMonitor
 from sharedlogkv_replica.replication.repair.auditor import Auditor
 from sharedlogkv_replica.replication.repair.recounter import recount_regularly
 from sharedlogkv_replica.replication.repair.repairer import Repairer
@@ -86,6 +87,7 @@ class Replica:
         log_monitor: notices deleted records, new partitions and new settings of the log.
         repairer: carries out the verdict about the map.
         load_shedder: refuses reads while the map is too far behind.
+        refusals: finds the causes of lasting refusals.
         write_path: the parts that depend on the write mode.
         queue_limits, committer, barrier_committer, leader_mode: as in `write_path`.
         url_announcer: tells the peers where this replica serves etcd's API; None without the write mode `Leader`.
@@ -128,6 +130,7 @@ class Replica:
         self.load_shedder = LoadShedder(self.follower, limit_seconds=settings.shed_at_lag_seconds)
 
         self.write_path = path = build_write_path(settings, log, self.follower, self.window, self.donor)
+        self.refusals = RefusalMonitor(self.follower, path, self.load_shedder, self.budget, self.window)
         self.queue_limits, self.leader_mode = path.queue_limits, path.leader_mode
         self.committer, self.barrier_committer = path.committer, path.barrier_committer
         self.url_announcer = path.build_url_announcer(lambda: self.identity.store_id)

@@ -29,6 +29,8 @@ Fields:
     writes: `Accepted`; or after `POST /writes/stop`, `Stopping` while a write is in flight, and then `Stopped`.
     foreignRecords: Number of records that no leader wrote (docs/topic-format.md#foreign-records).
     warnings: Problems that need action, each with `reason` and `message` (docs/operations.md#runbook).
+    refusals: The causes for which this replica keeps refusing requests although it is ready, in the same form.
+    memoryShort: True if the measured memory makes the replica refuse writes or connections.
     load.uptimeSeconds: Age of the process, with which the counters of `load` begin. The autoscaler reads them.
     load.cpuLimit, load.memoryBytes: CPU limit of the control group, at most 1; and resident memory.
     load.serveCpuSeconds, load.writeCpuSeconds: CPU time for reads and watches; and for writes and leading.
@@ -64,7 +66,16 @@ from sharedlogkv_replica.replication.leadership.leader_mode import describe_lead
 from sharedlogkv_replica.replication.quota_status import describe_quotas
 from sharedlogkv_replica.replication.replica import VERSION, Replica
 
-FEATURES: Final = ("maxTxnOps", "quotas", "readLimit", "rescue", "startFrom", "userManagement", "writeLimit")
+FEATURES: Final = (
+    "maxTxnOps",
+    "quotas",
+    "readLimit",
+    "rescue",
+    "serviceCertificate",
+    "startFrom",
+    "userManagement",
+    "writeLimit",
+)
 """The settings that earlier releases ignore. The operator reports a store that needs one, if its image lacks it."""
 
 
@@ -114,6 +125,8 @@ def build_status(replica: Replica) -> dict[str, object]:
         "writes": replica.write_path.status,
         "foreignRecords": state.foreign_records,
         "warnings": [{"reason": reason, "message": message} for reason, message in warnings.items()],
+        "refusals": [{"reason": reason, "message": text} for reason, text in replica.refusals.describe().items()],
+        "memoryShort": replica.refusals.is_memory_short,
         "load": state.load.status(applied_records=state.records),
         "store": {
             "id": replica.identity.store_id if state.has_map else None,

@@ -433,3 +433,96 @@ tests:
               summary: Passes of the SharedLogKV operator fail.
               runbook_url: docs/operations.md#sharedlogkvoperatorfailing
     promql_expr_test: *alone
+
+  - name: SharedLogKVFull fires in time, and alone
+    interval: 1m
+    input_series:
+      - *active
+      - series: slkv_operator_store_condition{namespace="shop", store="prices", condition="Available", status="False", reason="StoreFull"}
+        values: 1x60
+      - series: slkv_operator_store_condition{namespace="shop", store="prices", condition="Ready", status="False", reason="StoreFull"}
+        values: 1x60
+      - series: slkv_operator_store_condition{namespace="shop", store="prices", condition="Stalled", status="True", reason="StoreFull"}
+        values: 1x60
+    alert_rule_test:
+      - {alertname: SharedLogKVFull, eval_time: 1m, exp_alerts: []}
+      - alertname: SharedLogKVFull
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, namespace: shop, store: prices}
+            exp_annotations:
+              summary: Store shop/prices is full, and refuses writes that add data.
+              runbook_url: docs/operations.md#sharedlogkvfull
+    promql_expr_test: *alone
+
+  - name: SharedLogKVMemoryLimited fires in time, and alone
+    interval: 1m
+    input_series:
+      - *active
+      - series: slkv_operator_store_condition{namespace="shop", store="prices", condition="MemoryLimited", status="True", reason="MemoryUnavailable"}
+        values: 1x60
+    alert_rule_test:
+      - {alertname: SharedLogKVMemoryLimited, eval_time: 14m, exp_alerts: []}
+      - alertname: SharedLogKVMemoryLimited
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: shop, store: prices}
+            exp_annotations:
+              summary: Store shop/prices needs memory that the operator cannot add.
+              runbook_url: docs/operations.md#sharedlogkvmemorylimited
+    promql_expr_test: *alone
+
+  - name: SharedLogKVUpgradeHalted fires in time, and alone
+    interval: 1m
+    input_series:
+      - *active
+      - series: slkv_operator_store_condition{namespace="shop", store="prices", condition="UpgradeHalted", status="True", reason="UpgradeFailed"}
+        values: 1x60
+      - series: slkv_operator_store_condition{namespace="shop", store="carts", condition="UpgradeHalted", status="True", reason="UpgradeFailed"}
+        values: 1x60
+    alert_rule_test:
+      - {alertname: SharedLogKVUpgradeHalted, eval_time: 4m, exp_alerts: []}
+      - alertname: SharedLogKVUpgradeHalted
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: An upgrade has failed on one store, and the other stores wait.
+              runbook_url: docs/operations.md#sharedlogkvupgradehalted
+    promql_expr_test: *alone
+
+  - name: SharedLogKVReplicaWarning fires in time, and alone
+    interval: 1m
+    input_series:
+      - *active
+      - series: slkv_operator_store_condition{namespace="shop", store="prices", condition="ReplicaWarning", status="True", reason="UnknownWarning"}
+        values: 1x60
+    alert_rule_test:
+      - {alertname: SharedLogKVReplicaWarning, eval_time: 14m, exp_alerts: []}
+      - alertname: SharedLogKVReplicaWarning
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: shop, store: prices}
+            exp_annotations:
+              summary: Store shop/prices has a replica that reports a problem.
+              runbook_url: docs/operations.md#sharedlogkvreplicawarning
+    promql_expr_test: *alone
+
+  - name: SharedLogKVRenewalDue fires in time, and alone
+    interval: 1m
+    input_series:
+      - *active
+      - series: slkv_operator_store_condition{namespace="shop", store="prices", condition="CertificateLimited", status="True", reason="CertificateExpiring"}
+        values: 1x60
+      - series: slkv_operator_store_condition{namespace="shop", store="public", condition="CertificateLimited", status="True", reason="ServiceNameMissing"}
+        values: 1x60
+    alert_rule_test:
+      - {alertname: SharedLogKVRenewalDue, eval_time: 9m, exp_alerts: []}
+      - alertname: SharedLogKVRenewalDue
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: shop, store: prices}
+            exp_annotations:
+              summary: Store shop/prices has a certificate that must be renewed.
+              runbook_url: docs/operations.md#sharedlogkvrenewaldue
+    promql_expr_test: *alone

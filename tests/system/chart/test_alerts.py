@@ -7,6 +7,7 @@ import yaml
 
 from sharedlogkv_operator.core.model.conditions import CONDITION_TYPES
 from sharedlogkv_operator.core.reasons import Reason
+from sharedlogkv_operator.core.status.availability import OUTAGES
 from tests.support.cluster.promtool import run_promtool
 from tools.commands import run
 from tools.project import CHART, REPOSITORY
@@ -20,6 +21,21 @@ EXPRESSIONS = " ".join(rule["expr"] for rule in RULES)
 def test_each_alert_passes_a_unit_test() -> None:
     assert set(re.findall(r"alertname: (\w+)", UNIT_TESTS.read_text())) == set(NAMES)
     run_promtool("test", "rules", str(UNIT_TESTS))
+
+
+def test_each_outage_raises_one_critical_alert_unless_the_store_is_suspended(tmp_path: Path) -> None:
+    reasons = [reason.value for reason in OUTAGES]
+    series = 'slkv_operator_store_condition{{store="{0}", condition="Available", status="False", reason="{0}"}}'
+    expected = [{"labels": f'{{store="{reason}"}}', "value": 1} for reason in reasons if reason != "Suspended"]
+    firing = 'count by (store) (ALERTS{alertstate="firing", severity="critical"})'
+    test = {
+        "interval": "1m",
+        "input_series": [{"series": series.format(reason), "values": "1x2"} for reason in reasons],
+        "promql_expr_test": [{"expr": firing, "eval_time": "2m", "exp_samples": expected}],
+    }
+    file = tmp_path / "outages.yaml"
+    file.write_text(yaml.safe_dump({"rule_files": [str(CHART / "files/alerts.yaml")], "tests": [test]}))
+    run_promtool("test", "rules", str(file))
 
 
 def test_each_alert_links_to_its_runbook_entry() -> None:

@@ -46,6 +46,7 @@ OUTCOMES = {
     ],
     ("InProgress", "Degraded"): [
         warned(Reason.LEADER_UNREACHABLE),
+        observed(refusals=(ReplicaWarning("store-2", Reason.WRITES_FAILING, "the cause"),)),
         observed(leadership=NO_LEADER, log_unavailable_seconds=60),
     ],
     ("Failed", "Degraded"): [*map(stopped_by, STALLED)],

@@ -8,7 +8,8 @@ from typing import Any
 
 import pytest
 
-from sharedlogkv.cli.plugin.next_steps import STEPS, choose_next_steps
+from sharedlogkv.cli.plugin.advice import STEPS
+from sharedlogkv.cli.plugin.next_steps import choose_next_steps
 from sharedlogkv.cli.plugin.report import Report, build_report
 from sharedlogkv.cli.plugin.screen import build_document, format_screen
 from sharedlogkv_operator.core.reasons import Reason
@@ -146,7 +147,7 @@ def test_the_command_for_a_suspended_store_names_the_same_cluster() -> None:
     store["spec"]["suspend"] = True
     screen = show(report_on(store, pods=[], statuses={}), options=["--context=my prod"])
     assert screen.count("Run: ") == 1
-    assert "Run: kubectl '--context=my prod' -n default patch slkv settings" in screen
+    assert "Run: kubectl slkv resume settings '--context=my prod' -n default" in screen
     assert """--patch '{"spec":{"suspend":false}}'""" in screen
 
 
@@ -232,9 +233,7 @@ def test_the_last_five_events_are_shown_in_order_and_escaped() -> None:
 
 
 def test_every_problem_that_the_operator_reports_has_a_step_and_a_section_in_the_runbook() -> None:
-    notices = {Reason.ACCESS_OPEN, Reason.DEPRECATED_FIELDS, Reason.MAX_BYTES_ABOVE_MEMORY, Reason.RELEASE_MISMATCH}
-    notices |= {Reason.BACKUP_SUCCEEDED, Reason.BACKUP_PENDING, Reason.SETTINGS_MISSING, Reason.SETTINGS_DECLARED}
-    problems = set(Reason) - notices  # the message of a notice is the advice
+    problems = set(Reason) - {Reason.BACKUP_SUCCEEDED, Reason.BACKUP_PENDING}
     assert set(STEPS) == {reason.value for reason in problems} - {reason for _, reason, _ in HEALTHY.values()}
     for reason in STEPS:
         [step] = choose_next_steps(report_on(build_store(Ready=("False", reason, ""))))
@@ -289,9 +288,34 @@ def test_pods_that_cannot_be_created_get_a_remedy_instead_of_the_advice_to_wait(
     assert words in step.text
 
 
-@pytest.mark.parametrize("reason", ["NoLeader", "LossSuspected"])
-def test_a_command_about_replicas_leaves_out_the_pods_of_jobs(reason):
-    assert "app.kubernetes.io/component=replica," in STEPS[reason].command
+@pytest.mark.parametrize(
+    ("type_", "reason", "words"),
+    [
+        ("MemoryLimited", "AtMaxMemory", "Raise `autoscaling.maxMemory`"),
+        ("UpgradeHalted", "UpgradeFailed", "helm rollback"),
+        ("ReplicaWarning", "QuotasNotEnforced", "kubectl slkv promote settings POD"),
+        ("Open", "AccessOpen", "- Every client may read and write all keys. If this is not intended, turn access"),
+        ("OfALaterRelease", "NewRisk", "Read the message of NewRisk"),
+    ],
+)
+def test_a_notice_of_a_ready_store_has_a_step_in_plain_text(type_, reason, words):
+    assert words in show(report_on(build_store(**{type_: ("True", reason, "details")})))
+
+
+@pytest.mark.parametrize("field", ["warnings", "refusals"])
+@pytest.mark.parametrize("reason", ["Overloaded", "OfALaterRelease"])
+def test_a_report_of_a_replica_is_shown_before_the_operator_has_seen_it(field, reason):
+    status = build_status("leader") | {field: [{"reason": reason, "message": "the cause"}]}
+    screen = show(report_on(build_store(), statuses={LEADER: status, FOLLOWER: build_status("follower")}))
+    assert f"{LEADER}: {reason}: the cause" in screen
+    assert "Nothing" not in screen
+
+
+def test_grown_memory_is_shown_with_its_ceiling():
+    store = build_store()
+    store["spec"]["autoscaling"] = {"maxMemory": "2Gi"}
+    store["status"]["memory"] = {"request": "1Gi", "limit": "1Gi"}
+    assert "\nMemory     grown to 1Gi for each replica, at most 2Gi\n" in show(report_on(store))
 
 
 def test_the_rescue_of_the_last_copy_is_the_first_step():

@@ -74,7 +74,7 @@ def test_a_scale_up_is_not_ready_until_the_new_replicas_serve() -> None:
 def test_a_scale_down_is_ready_and_reconciling() -> None:
     found = conditions(Outcome(BOUND, BINDING, replicas=replicas(wanted=1, replicas=3, updated=3, available=3)))
     assert found["Ready"].status is ConditionStatus.TRUE
-    assert (found["Reconciling"].status, found["Reconciling"].reason) == (ConditionStatus.TRUE, "RollingOut")
+    assert (found["Reconciling"].status, found["Reconciling"].reason) == (ConditionStatus.TRUE, "ScalingDown")
 
 
 @pytest.mark.parametrize("wants_leader", [False, True])
@@ -82,7 +82,7 @@ def test_a_scale_down_is_ready_and_reconciling() -> None:
 def test_a_suspended_store_is_ready_once_its_last_replica_has_stopped(is_observed: bool, wants_leader: bool) -> None:
     going = replicas(wanted=0, is_observed=is_observed, replicas=2, updated=2, ready=2, available=2)
     found = conditions(Outcome(BOUND, BINDING, replicas=going, wants_leader=wants_leader))
-    assert (found["Ready"].status, found["Ready"].reason) == (ConditionStatus.FALSE, "RollingOut")
+    assert (found["Ready"].status, found["Ready"].reason) == (ConditionStatus.FALSE, "ScalingDown")
     assert found["Reconciling"].status is ConditionStatus.TRUE
     gone = conditions(Outcome(BOUND, BINDING, replicas=replicas(wanted=0), wants_leader=wants_leader))
     assert (gone["Ready"].status, gone["Ready"].reason) == (ConditionStatus.TRUE, "Suspended")

@@ -72,17 +72,22 @@ def test_the_settings_that_the_crd_refuses_are_those_that_the_operator_owns() ->
     assert refused == {*OWNED_SETTINGS, "min.insync.replicas"}
 
 
+def list_harmless(text: str) -> list[str]:
+    return re.findall(r"`(\w+)`", "".join(re.findall(r"These reasons need no action:[^.]+", text)))
+
+
 def test_the_runbook_has_an_entry_for_every_reason_and_for_nothing_else() -> None:
     runbook = RUNBOOK.split('<a id="runbook"></a>')[1].split("\n## When replicas are scaled\n")[0]
     first_cells = "".join(re.findall(r"^\|[^|]+", runbook, re.MULTILINE))
     entries = re.findall(r"^### (\w+)$", runbook, re.MULTILINE) + re.findall(r"`(\w+)`", first_cells)
+    entries += list_harmless(runbook)
     assert sorted(entries) == sorted(reason.value for reason in Reason)
 
 
 def test_what_to_do_is_told_for_every_reason_of_the_scaling_and_for_nothing_else() -> None:
     section = RUNBOOK.split("\n## When replicas are scaled\n")[1].split("\n## ")[0]
-    cells = re.findall(r"^\| (`[A-Z][^|]*) \|", section, re.MULTILINE)
-    entries = [name for cell in cells for name in re.findall(r"`(\w+)`", cell)]
+    cells = re.findall(r"^\|[^|]+", section, re.MULTILINE)
+    entries = [name for cell in cells for name in re.findall(r"`(\w+)`", cell)] + list_harmless(section)
     assert sorted(entries) == sorted(reason.value for reason in [*Rule, *Limit, *ScalingReason])
 
 

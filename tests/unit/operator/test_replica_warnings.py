@@ -1,10 +1,14 @@
 """The warnings in a replica's /status reach the conditions and the events of the resource."""
 
+import ast
+import re
+
 import pytest
 
 from sharedlogkv_operator.clients.replicas import parse_replica_status
 from sharedlogkv_operator.core.model.conditions import ConditionStatus
 from tests.support.operator.world import World
+from tools.project import REPOSITORY
 
 pytestmark = pytest.mark.asyncio
 
@@ -61,7 +65,42 @@ async def test_the_gravest_warning_is_the_reason_and_the_message_has_each_proble
     assert "2 records" in condition.message
 
 
-async def test_unknown_reasons_are_ignored() -> None:
+def list_replica_reasons() -> list[str]:
+    """Return the reasons in the replica's functions that build warnings."""
+    sources = [path.read_text() for path in (REPOSITORY / "replica").rglob("*.py")]
+    nodes = [node for source in sources if "warnings(" in source for node in ast.walk(ast.parse(source))]
+    code = [ast.unparse(each) for each in nodes if isinstance(each, ast.FunctionDef) and each.name.endswith("warnings")]
+    reasons = {"CopyIncomplete", *re.findall(r"'((?:[A-Z][a-z]+){2,})'", "".join(code))}
+    assert len(reasons) >= 16
+    return sorted(reasons)
+
+
+@pytest.mark.parametrize("reason", list_replica_reasons())
+async def test_each_warning_of_a_replica_becomes_the_reason_of_a_condition(reason: str) -> None:
+    world = await store({}, warn(reason))
+    assert reason in [each["reason"] for each in world.status["conditions"]]
+
+
+async def test_no_warning_hides_another() -> None:
+    reasons = list_replica_reasons()
+    world = await store(warn(*reasons))
+    assert [reason for reason in reasons if reason not in str(world.status["conditions"])] == []
+
+
+async def test_the_warnings_of_newer_replicas_are_shown_with_one_event_until_they_end() -> None:
+    world = await store(warn("DiskSlow"), warn("ClockWrong"), warn("DiskSlow"))
+    await world.reconcile()
+    assert world.condition("ReplicaWarning").message == (
+        "pod store-1-0 reports UnknownWarning: DiskSlow: the remedy; "
+        "pod store-1-1 reports UnknownWarning: ClockWrong: the remedy"
+    )
+    assert world.event_reasons.count("UnknownWarning") == 1
+    world.replicas.statuses |= dict.fromkeys(world.replicas.statuses, parse_replica_status(SERVING))
+    await world.reconcile()
+    assert "ReplicaWarning" not in [each["type"] for each in world.status["conditions"]]
+
+
+async def test_only_problems_of_the_log_become_the_reason_of_the_topic() -> None:
     world = await store(warn("OfALaterVersion", "TopicLost", "ForeignTransaction"))
     assert world.condition("TopicReady").reason == "ForeignTransaction"
 

@@ -22,7 +22,12 @@ NO_LEADER = LeaderReport(False, None, None, "")
 
 async def serving(write_mode: str = "Leader") -> World:
     """Return a store with three ready replicas. With the write mode Leader, the first replica leads."""
-    world = await settled(spec={"writeMode": write_mode})
+    world = await settled(spec={"writeMode": "Leaderless" if write_mode == "ReadOnly" else write_mode})
+    if write_mode == "ReadOnly":  # such a store creates no topic
+        world.body["spec"]["writeMode"] = write_mode
+        world.body["metadata"]["generation"] += 1
+        await world.reconcile()
+        world.serve()
     for number in range(3):
         world.add_pod(f"store-1-{number}", ip=f"10.0.0.{number}", is_ready=True)
     report(world)

@@ -113,6 +113,23 @@ class Start:
 
 
 @dataclass(frozen=True, slots=True)
+class ReportedProblem:
+    """A warning of a replica, or a cause for which it refuses requests."""
+
+    reason: str
+    message: str
+
+
+@dataclass(frozen=True, slots=True)
+class GrownMemory:
+    """The memory that the operator has given to each replica, such as `1Gi`, and `spec.autoscaling.maxMemory`."""
+
+    request: str | None
+    limit: str | None
+    maximum: str | None
+
+
+@dataclass(frozen=True, slots=True)
 class Replica:
     """A pod of the store. `role` and the fields after it are None if the replica has not answered.
 
@@ -138,6 +155,7 @@ class Replica:
     memory_bytes: int | None
     start: Start | None = None
     digest: str | None = None
+    warnings: Sequence[ReportedProblem] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -173,6 +191,7 @@ class Report:
     last_backup: Backup | None = None
     quotas: Sequence[Quota] = ()
     quota_count: int = 0
+    memory: GrownMemory | None = None
 
     def find_condition(self, type_: str) -> Condition | None:
         """Return the condition of this type, or None."""
@@ -216,6 +235,7 @@ def build_report(
         last_backup=_parse_last_backup(status),
         quotas=quotas,
         quota_count=newest.get("quotaCount", len(quotas)),
+        memory=_parse_memory(spec, status),
     )
 
 
@@ -272,6 +292,13 @@ def _parse_data(status: Manifest) -> StoreSize | None:
     return None if store is None else StoreSize(store["revision"], store["keys"], store["sizeBytes"], store["maxBytes"])
 
 
+def _parse_memory(spec: Manifest, status: Manifest) -> GrownMemory | None:
+    if not (memory := status.get("memory")):
+        return None
+    maximum = spec.get("autoscaling", {}).get("maxMemory")
+    return GrownMemory(memory.get("request"), memory.get("limit"), None if maximum is None else str(maximum))
+
+
 def _parse_last_backup(status: Manifest) -> Backup | None:
     last = status.get("backup", {}).get("lastSuccess")
     if last is None:
@@ -326,6 +353,10 @@ def _parse_replica(pod: Manifest, status: Manifest) -> Replica:
         memory_bytes=status.get("load", {}).get("memoryBytes"),
         start=_parse_start(status),
         digest=status.get("digest", {}).get("state"),
+        warnings=[
+            ReportedProblem(each["reason"], each["message"])
+            for each in (*status.get("warnings", ()), *status.get("refusals", ()))
+        ],
     )
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Any, Final
 
-from sharedlogkv.cli.plugin.next_steps import Step
+from sharedlogkv.cli.plugin.advice import Step
 from sharedlogkv.cli.plugin.report import Backup, Condition, Quota, Replica, Report, ResourceEvent, Start
 from sharedlogkv.cli.terminal.text import (
     MISSING,
@@ -79,6 +79,9 @@ def _list_facts(report: Report, now: datetime) -> Iterator[tuple[str, str | None
     if (data := report.data) is not None:
         size = f"{format_size(data.size_bytes)} of {format_size(data.max_bytes)}"
         yield "Data", f"{format_count(data.keys, 'key')}, {size}, revision {data.revision}"
+    if (memory := report.memory) is not None:
+        maximum = "" if memory.maximum is None else f", at most {memory.maximum}"
+        yield "Memory", f"grown to {memory.limit} for each replica{maximum}"
     if report.find_condition("BackedUp") is not None:
         yield "Backup", _describe_backup(report.last_backup, now)
 
@@ -156,12 +159,16 @@ def _format_replicas(
         )
         for replica in replicas
     ]
-    messages = {
-        replica.name: replica.message
-        for replica in replicas
-        if replica.message and not any(replica.message in condition.message for condition in conditions)
-    }
+    messages = {replica.name: text for replica in replicas if (text := _describe_problems(replica, conditions))}
     return [*format_table([heading, *rows]), *_format_notes(messages, columns)]
+
+
+def _describe_problems(replica: Replica, conditions: Sequence[Condition]) -> str:
+    """Return the replica's messages that no condition has."""
+    texts = [replica.message, *(f"{each.reason}: {each.message}" for each in replica.warnings)]
+    return "; ".join(
+        text for text in dict.fromkeys(texts) if text and not any(text in each.message for each in conditions)
+    )
 
 
 def _format_starts(replicas: Sequence[Replica], columns: int) -> list[str]:

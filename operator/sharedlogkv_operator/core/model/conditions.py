@@ -23,8 +23,8 @@ CONDITION_TYPES: Final = {
     ),
     "Available": (
         "Clients can read and write; in a `ReadOnly` store, they can read. It stays True during a rollout, the loss "
-        "of some replicas, and the first 10 seconds without a leader or without Kafka. The operator sends no test "
-        "writes, so a `Leaderless` store stays Available if Kafka begins to refuse its writes."
+        "of some replicas, and the first 10 seconds without a leader or without Kafka. "
+        "docs/operations.md#when-clients-are-not-served lists all reasons for False."
     ),
     "TopicReady": (
         "The resource is bound to a suitable topic. Warnings of single replicas, such as `RecordLost`, come first in "
@@ -45,6 +45,7 @@ CONDITION_TYPES: Final = {
     "Oversized": "A full store would not fit into the memory limit. Absent otherwise.",
     "TopicLimited": "The topic lacks a setting that only helps. The message states the cost. Absent otherwise.",
     "TopicUnverified": "The guarantees rest on `topic.declaredConfig`. Absent otherwise.",
+    "ReplicaWarning": "A replica reports a problem that no other condition shows. Absent otherwise.",
     "UpgradeHalted": "The operator's new image or pod template has failed on one store. Absent otherwise.",
     "MemoryLimited": "The store needs more memory, and the operator can't add it. Absent otherwise.",
     "CertificateLimited": "Clients can connect, but the certificate needs attention. Absent otherwise.",
@@ -77,6 +78,11 @@ class ConditionStatus(Enum):
     TRUE = "True"
     FALSE = "False"
     UNKNOWN = "Unknown"
+
+
+TRUE: Final = ConditionStatus.TRUE
+FALSE: Final = ConditionStatus.FALSE
+UNKNOWN: Final = ConditionStatus.UNKNOWN
 
 
 @dataclass(frozen=True, slots=True)

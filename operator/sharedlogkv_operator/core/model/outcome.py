@@ -56,6 +56,11 @@ class Replicas:
         are_writes_stopped: True if a ready replica refuses writes for a rescue.
         accepts_writes: True if a ready replica could stop its writes, and has not.
         deployment_version: the resource version of the observed Deployment.
+        refusals: the causes for which ready replicas keep refusing requests, the gravest first.
+        are_all_overloaded: True if each ready replica that has answered refuses reads or connections.
+        service_problem: why the Service does not lead clients to the replicas; empty if it does.
+        do_reads_need_log: True if a read with the default consistency fails without Kafka.
+        lacks_service_certificate: True if a ready replica is too old to serve a second certificate.
         sizes: the report of each replica that has answered, by pod.
     """
 
@@ -83,6 +88,11 @@ class Replicas:
     are_writes_stopped: bool = False
     accepts_writes: bool = False
     deployment_version: str = ""
+    refusals: tuple[ReplicaWarning, ...] = ()
+    are_all_overloaded: bool = False
+    service_problem: str = ""
+    do_reads_need_log: bool = False
+    lacks_service_certificate: bool = False
     sizes: Mapping[str, SizeReport] = field(default_factory=dict)
 
 
@@ -119,6 +129,7 @@ class Outcome:
         notices: the `STEP_NOTICES` by type. A finding sets the condition, None removes it, and a missing type keeps it.
         memory: the new `status.memory`.
         can_memory_grow: True while the operator can give the replicas more memory.
+        lacks_deployment: True if the pass has found that a bound store has no Deployment.
         client_problem: set if clients with the store's own Secrets can't connect or log in.
     """
 
@@ -150,6 +161,7 @@ class Outcome:
     notices: Mapping[str, Finding | None] = field(default_factory=dict)
     memory: JsonObject | None = None
     can_memory_grow: bool = False
+    lacks_deployment: bool = False
     client_problem: Finding | None = None
 
     @property

@@ -1,6 +1,6 @@
-"""Problems that replicas report in `warnings` of their /status."""
+"""Problems that replicas report in `warnings` and `refusals` of their /status."""
 
-from collections.abc import Container, Mapping
+from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final
 
@@ -26,7 +26,21 @@ WARNING_REASONS: Final = (
     Reason.WRITES_REFUSED,
     *LOG_WARNINGS,
     Reason.LEADER_UNREACHABLE,
+    Reason.WRITES_STOPPED,
+    Reason.LOG_UNAVAILABLE,
+    Reason.WRITES_FAILING,
+    Reason.STORE_FULL,
+    Reason.IDEMPOTENCY_WINDOW_FULL,
+    Reason.OVERLOADED,
+    Reason.QUOTAS_NOT_ENFORCED,
+    Reason.UNKNOWN_WARNING,
 )
+
+OUTAGE_GRACE_SECONDS: Final = 10
+"""A shorter time without a leader or without Kafka does not count as an outage.
+
+Writes wait for 5 seconds, so clients do not notice a normal election or the restart of a broker.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +64,15 @@ class MapReport:
     warnings: frozenset[Reason]
 
 
+def parse_warnings(reported: Iterable[tuple[str, str]]) -> dict[Reason, str]:
+    """Return the messages by reason. The reasons of a newer replica go into the message of `UnknownWarning`."""
+    messages = dict(reported)
+    warnings = {reason: messages.pop(reason.value) for reason in WARNING_REASONS if reason.value in messages}
+    if messages:
+        warnings[Reason.UNKNOWN_WARNING] = "; ".join(f"{name}: {text}" for name, text in sorted(messages.items()))
+    return warnings
+
+
 def select_warnings(
     messages_by_pod: Mapping[str, Mapping[Reason, str]], *, ready_pods: Container[str]
 ) -> tuple[ReplicaWarning, ...]:
@@ -57,11 +80,14 @@ def select_warnings(
 
     Of several pods, this selects the first by name, so that the status does not change with the order of the pods.
     `LeaderUnreachable` only counts in ready pods, because other pods have no clients.
+    `UnknownWarning` may stand for several problems, so each of its messages is returned.
     """
     warnings = []
     for reason in WARNING_REASONS:
         pods = [pod for pod, messages in messages_by_pod.items() if reason in messages]
-        pod = min((pod for pod in pods if reason is not Reason.LEADER_UNREACHABLE or pod in ready_pods), default=None)
-        if pod is not None:
-            warnings.append(ReplicaWarning(pod, reason, messages_by_pod[pod][reason]))
+        pods_by_message: dict[str, str] = {}
+        for pod in sorted(pod for pod in pods if reason is not Reason.LEADER_UNREACHABLE or pod in ready_pods):
+            pods_by_message.setdefault(messages_by_pod[pod][reason], pod)
+        found = [ReplicaWarning(pod, reason, message) for message, pod in pods_by_message.items()]
+        warnings += found if reason is Reason.UNKNOWN_WARNING else found[:1]
     return tuple(warnings)

@@ -11,10 +11,8 @@ class SizeReport:
         size_bytes: size of the store as its limit counts it.
         max_bytes: the size limit; 0 if it is not reported.
         is_memory_short: True if the measured memory makes the replica refuse writes or connections.
-        needed_memory_bytes: the memory limit that a replica with `MemoryTooLow` asks for; otherwise None.
     """
 
     size_bytes: int
     max_bytes: int
     is_memory_short: bool = False
-    needed_memory_bytes: int | None = None

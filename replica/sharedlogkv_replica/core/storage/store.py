@@ -51,6 +51,7 @@ class Store:
 
     Attributes:
         data_bytes: total size of all keys and values.
+        refused_bytes: growth of the last write that exceeded `max_bytes`; 0 if a new key has fitted since.
         max_bytes: size up to which writes may let the store grow. The planner checks it
             (`core/writes/batch_planner.py`). Records of the log are always applied.
         skipped_records: number of applied records without a valid user key. These are barriers, control records, and
@@ -84,6 +85,7 @@ class Store:
         "own_records",
         "quotas",
         "records_without_rev",
+        "refused_bytes",
         "skipped_records",
         "sums_load",
     )
@@ -94,6 +96,7 @@ class Store:
         self.garbage = Garbage()
         self.data_bytes = 0
         self.max_bytes = max_bytes
+        self.refused_bytes = 0
         self.skipped_records = 0
         self.left_out = LeftOutRecords()
         self.records_without_rev = 0

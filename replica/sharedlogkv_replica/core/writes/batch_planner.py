@@ -500,10 +500,13 @@ class BatchPlanner:
         self._writer.require_fits_empty_batch()
         size_bytes, max_bytes = self._draft.size_bytes, self._store.max_bytes
         if size_bytes <= size_before or size_bytes <= max_bytes:
+            if not may_exceed:
+                self._store.refused_bytes = 0
             return
         if may_exceed:
             max_bytes += max_bytes // 10
         if size_bytes > max_bytes:
+            self._store.refused_bytes = size_bytes - size_before
             raise StoreFull(
                 f"the store has {size_before} bytes, and the write would add {size_bytes - size_before}; its limit is "
                 f"{max_bytes}; delete keys, or raise maxBytes"

@@ -105,6 +105,11 @@ class Committer(abc.ABC):
         return self._in_flight.ended
 
     @property
+    def failure(self) -> ReplicaError | None:
+        """The error of the last append; None if it has succeeded."""
+        return self._in_flight.failure
+
+    @property
     def append_age_seconds(self) -> float:
         """Seconds since the current append or claim began; 0 if there is none."""
         return 0.0 if self._busy_since is None else clock.monotonic() - self._busy_since

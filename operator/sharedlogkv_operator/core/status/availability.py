@@ -1,0 +1,145 @@
+"""Derives the condition `Available`. `OUTAGES` lists all states in which clients can't read or write."""
+
+from dataclasses import replace
+from typing import Final
+
+from sharedlogkv_operator.core.children.rollout import describe_troubles, has_old_pods
+from sharedlogkv_operator.core.model.conditions import (
+    FALSE,
+    TRUE,
+    UNKNOWN,
+    Condition,
+    Finding,
+)
+from sharedlogkv_operator.core.model.outcome import Outcome, Replicas
+from sharedlogkv_operator.core.model.replica_warnings import OUTAGE_GRACE_SECONDS
+from sharedlogkv_operator.core.model.resource import WriteMode
+from sharedlogkv_operator.core.reasons import Reason
+from sharedlogkv_operator.core.status.fullness import STORE_FULL, is_full
+from sharedlogkv_operator.core.status.leader_elected import judge_leader
+from sharedlogkv_operator.core.status.previous import Previous
+
+OUTAGES: Final = {
+    Reason.SUSPENDED: ("all", "`spec.suspend` has stopped the replicas."),
+    Reason.REPLICAS_NOT_READY: ("all", "No replica is ready. `Ready` has the cause."),
+    Reason.SERVICE_UNUSABLE: ("all", "The Service is missing, or does not lead to the replicas."),
+    Reason.CERTIFICATE_INVALID: ("all", "Clients reject the certificate."),
+    Reason.CREDENTIALS_INVALID: ("all", "The credentials in the store's own Secrets do not work."),
+    Reason.RESTORING: ("all", "A restore is awaited, runs, or has failed."),
+    Reason.OVERLOADED: ("some", "Every replica refuses reads or connections."),
+    Reason.LOG_UNAVAILABLE: ("writes, consistent reads", "No replica reaches Kafka."),
+    Reason.TOPIC_LOST: ("writes, consistent reads", "The topic is gone or replaced."),
+    Reason.FOREIGN_TRANSACTION: ("writes, consistent reads", "Another program's transaction holds up the topic."),
+    Reason.TOPIC_OWNED_ELSEWHERE: ("writes", "The topic belongs to another store."),
+    Reason.WRITE_MODE_CHANGING: ("writes", "The replicas are read-only between two write modes."),
+    Reason.WRITES_STOPPED: ("writes", "A rescue has stopped them."),
+    Reason.NO_LEADER: ("writes", "No replica can become the leader, as with too few in-sync brokers."),
+    Reason.LEADERSHIP_REFUSED: ("writes", "Kafka refuses a leader, as without an ACL."),
+    Reason.LEADER_UNREACHABLE: ("writes", "A replica can't pass them on to the leader."),
+    Reason.WRITES_REFUSED: ("writes", "Kafka refuses those of a `Leaderless` store."),
+    Reason.WRITES_FAILING: ("writes", "They time out or exceed a Kafka quota, or a replica has left the topic."),
+    Reason.STORE_FULL: ("writes that add data", "The size limit is reached, or the memory is used up."),
+    Reason.IDEMPOTENCY_WINDOW_FULL: ("writes with an `Idempotency-Key`", "The leader can remember no more of them."),
+}
+"""Each reason with which `Available` is False: the requests that fail, and the state. The runbook shows this table."""
+
+SUSPENDED: Final = Finding(
+    Reason.SUSPENDED,
+    "no replica runs, because spec.suspend is true. The topic stays, even if this resource is deleted now",
+)
+
+
+def judge_availability(outcome: Outcome, topic: Finding, previous: Previous) -> Condition:
+    """Return the condition `Available`."""
+    replicas, cause = outcome.replicas, (outcome.problem or topic).reason
+    if replicas is None:
+        if outcome.lacks_deployment and cause in (Reason.CHILD_CONFLICT, Reason.CHILD_REFUSED):
+            return Condition("Available", FALSE, Reason.REPLICAS_NOT_READY.value, "the store has no Deployment")
+        return Condition("Available", UNKNOWN, cause.value, "see Ready")
+    if (finding := _find_closure(outcome, replicas, topic, previous)) is not None:
+        return finding.to_condition("Available", FALSE)
+    served = "reads" if replicas.write_mode is WriteMode.READ_ONLY else "reads and writes"
+    serving = Condition("Available", TRUE, Reason.SERVING.value, f"the store serves {served}")
+    return find_outage("Available", replicas, previous) or serving
+
+
+def _find_closure(outcome: Outcome, replicas: Replicas, topic: Finding, previous: Previous) -> Finding | None:
+    """Return an outage for which `Ready` has a rule of its own."""
+    if replicas.deployment.ready == 0:
+        no_replica = Finding(Reason.REPLICAS_NOT_READY, f"no replica serves{describe_troubles(replicas)}")
+        return no_replica if replicas.wanted else SUSPENDED
+    if topic.reason is Reason.TOPIC_OWNED_ELSEWHERE:
+        return topic
+    if outcome.client_problem is not None:
+        return outcome.client_problem
+    if replicas.restore is not None and replicas.restore.is_pending:
+        return Finding(Reason.RESTORING, "clients are refused until the restore is complete")
+    if _is_read_only_for_mode_change(replicas, previous):
+        message = "writes are refused until the replicas have the new write mode; reads continue"
+        return Finding(Reason.WRITE_MODE_CHANGING, message)
+    return None
+
+
+def _is_read_only_for_mode_change(replicas: Replicas, previous: Previous) -> bool:
+    """Return True during both rollouts of a change of the write mode: to ReadOnly, and from there to the new mode."""
+    if replicas.write_mode is WriteMode.READ_ONLY:
+        return replicas.awaited_mode is not None
+    return previous.had_reason("Available", Reason.WRITE_MODE_CHANGING) and has_old_pods(replicas)
+
+
+def find_outage(type_: str, replicas: Replicas, previous: Previous) -> Condition | None:
+    """Return the condition `type_` if requests to ready replicas fail (False), or the leader is unknown (Unknown)."""
+    finding = _find_stop(replicas)
+    election = None if finding else _find_leader_outage(type_, replicas, previous)
+    if election is not None and election.status is FALSE:
+        return election
+    finding = finding or _find_refusal(replicas, previous)
+    return finding.to_condition(type_, FALSE) if finding else election
+
+
+def _find_stop(replicas: Replicas) -> Finding | None:
+    """Return an outage that no election would end."""
+    if replicas.service_problem:
+        return Finding(Reason.SERVICE_UNUSABLE, replicas.service_problem)
+    takes_writes = replicas.write_mode is not WriteMode.READ_ONLY
+    if not takes_writes and not replicas.do_reads_need_log:
+        return None
+    for warning in replicas.warnings:
+        if warning.reason in (Reason.TOPIC_LOST, Reason.WRITES_REFUSED):
+            return Finding(warning.reason, str(warning))
+    if takes_writes and replicas.are_writes_stopped:
+        message = "a rescue has stopped the writes; finish or cancel it with `kubectl slkv rescue`"
+        return Finding(Reason.WRITES_STOPPED, message)
+    if replicas.log_unavailable_seconds >= OUTAGE_GRACE_SECONDS and judge_leader(replicas).status is not TRUE:
+        effect = "writes fail, and reads may return old values" if takes_writes else "only eventual reads work"
+        causes = [str(warning) for warning in replicas.warnings if warning.reason is Reason.TOKEN_UNAVAILABLE]
+        return Finding(Reason.LOG_UNAVAILABLE, "; ".join([f"no replica reaches Kafka: {effect}", *causes]))
+    for refusal in replicas.refusals:
+        if refusal.reason is Reason.FOREIGN_TRANSACTION:
+            return Finding(refusal.reason, str(refusal))
+    return None
+
+
+def _find_leader_outage(type_: str, replicas: Replicas, previous: Previous) -> Condition | None:
+    if replicas.leadership is None:
+        return None
+    leader = judge_leader(replicas)
+    if leader.status is TRUE:
+        is_unreachable = leader.reason == Reason.LEADER_UNREACHABLE.value
+        return replace(leader, type=type_, status=FALSE) if is_unreachable else None
+    if previous.was_true(type_) and previous.seconds_in(leader.type, leader.status) < OUTAGE_GRACE_SECONDS:
+        return None
+    return replace(leader, type=type_)
+
+
+def _find_refusal(replicas: Replicas, previous: Previous) -> Finding | None:
+    """Return the gravest cause for which replicas refuse requests. They report only causes that last."""
+    found = {refusal.reason: Finding(refusal.reason, str(refusal)) for refusal in replicas.refusals}
+    if failure := found.get(Reason.WRITES_REFUSED) or found.get(Reason.WRITES_FAILING):
+        return failure
+    is_restoring = replicas.restore is not None and replicas.restore.is_pending  # it reports a lack of room itself
+    if replicas.write_mode is not WriteMode.READ_ONLY and not is_restoring and is_full(replicas, previous):
+        return STORE_FULL
+    if replicas.are_all_overloaded:
+        return Finding(Reason.OVERLOADED, f"all replicas are overloaded; {found[Reason.OVERLOADED].message}")
+    return found.get(Reason.IDEMPOTENCY_WINDOW_FULL)

@@ -1,0 +1,89 @@
+"""Derives the condition `TopicReady` from the topic step and from the replicas' reports about the log."""
+
+from typing import Final
+
+from sharedlogkv_operator.core.model.conditions import (
+    FALSE,
+    TOPIC_USABLE,
+    TRUE,
+    UNKNOWN,
+    Condition,
+    Finding,
+)
+from sharedlogkv_operator.core.model.outcome import Outcome
+from sharedlogkv_operator.core.model.replica_warnings import LOG_WARNINGS
+from sharedlogkv_operator.core.reasons import Reason
+from sharedlogkv_operator.core.status.previous import Previous
+from sharedlogkv_operator.core.topic.first_offset import describe_lost_beginning
+from sharedlogkv_operator.core.topic.last_copy import describe_damage
+
+LOSS_GRACE_SECONDS: Final = 5
+"""A missing topic counts as lost after this time. Brokers learn of a topic at different times."""
+
+NOT_OBSERVED: Final = frozenset(
+    {Reason.PROGRESSING, Reason.KAFKA_UNAVAILABLE, Reason.KUBE_UNAVAILABLE, Reason.INTERNAL_ERROR}
+)
+"""These reasons describe the operator's own situation, and say nothing about the store."""
+
+TOPIC_NOT_OBSERVED: Final = NOT_OBSERVED | {
+    Reason.SECRET_INVALID,
+    Reason.SERVICE_ACCOUNT_INVALID,
+    Reason.KAFKA_LOGIN_FAILED,
+}
+
+
+def describe_topic(outcome: Outcome) -> Finding:
+    """Return the gravest problem of the topic, with all others in the message."""
+    return _add_lost_records(outcome, _add_replica_reports(outcome))
+
+
+def judge_topic_ready(topic: Finding) -> Condition:
+    """Return the condition for the result of `describe_topic`."""
+    if topic.reason in TOPIC_USABLE:
+        return topic.to_condition("TopicReady", TRUE)
+    return topic.to_condition("TopicReady", UNKNOWN if topic.reason in TOPIC_NOT_OBSERVED else FALSE)
+
+
+def is_unconfirmed_loss(topic: Finding | None, previous: Previous) -> bool:
+    """Return True if the topic is missing, but not for long. `TopicReady` is Unknown meanwhile."""
+    if topic is None or topic.reason is not Reason.TOPIC_LOST:
+        return False
+    before = previous.valid("TopicReady")
+    was_lost = before is not None and before.reason == Reason.TOPIC_LOST.value
+    return not was_lost and previous.seconds_in("TopicReady", UNKNOWN) < LOSS_GRACE_SECONDS
+
+
+def _add_replica_reports(outcome: Outcome) -> Finding:
+    """Combine the result of the topic step with the problems that replicas have found in the log."""
+    topic, replicas = outcome.topic or Finding(Reason.PROGRESSING, "the topic was not checked yet"), outcome.replicas
+    if replicas is None:
+        return topic
+    if outcome.wants_leader and replicas.foreign_records and topic.reason is Reason.TOPIC_BOUND:
+        records = "1 record" if replicas.foreign_records == 1 else f"{replicas.foreign_records} records"
+        advice = f"another program than the leader wrote {records} to it; keep other producers out with Kafka's ACLs"
+        topic = Finding(Reason.FOREIGN_RECORDS, f"{topic.message}; {advice}")
+    refusal = replicas.topic_owner.refusal if replicas.topic_owner else None
+    if refusal is not None and topic.reason in TOPIC_USABLE | NOT_OBSERVED:
+        topic = Finding(Reason.TOPIC_OWNED_ELSEWHERE, refusal)
+    messages = {warning.reason: str(warning) for warning in replicas.warnings}
+    if outcome.pending_skip is not None:
+        messages[outcome.pending_skip.reason] = outcome.pending_skip.message
+    warnings = [reason for reason in LOG_WARNINGS if reason in messages]
+    reason = warnings[0] if warnings and topic.reason in TOPIC_USABLE else topic.reason
+    # The warnings come first, because the topic's message may end with a command.
+    return Finding(reason, "; ".join([*(messages[each] for each in warnings), topic.message]))
+
+
+def _add_lost_records(outcome: Outcome, topic: Finding) -> Finding:
+    """Put a lost beginning or middle before all other problems of the topic, unless the whole topic is lost."""
+    binding = outcome.binding
+    if binding is None or topic.reason in (Reason.TOPIC_LOST, Reason.TOPIC_REPLACED):
+        return topic
+    loss = (
+        describe_lost_beginning(binding, outcome.first_offset) if binding.beginning_lost else describe_damage(binding)
+    )
+    if loss is None:
+        return topic
+    return (
+        loss if topic.reason is Reason.TOPIC_BOUND else Finding(loss.reason, f"{loss.message}. Also: {topic.message}")
+    )
