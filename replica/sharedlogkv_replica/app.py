@@ -30,7 +30,7 @@ from sharedlogkv_replica.aio import clock, idle
 from sharedlogkv_replica.aio.file_reloader import FileReloader
 from sharedlogkv_replica.aio.loop_lag import LAG_BOUNDS_SECONDS, measure_loop_lag
 from sharedlogkv_replica.aio.tls_client import TlsClient
-from sharedlogkv_replica.aio.tls_server import TlsServer
+from sharedlogkv_replica.aio.tls_server import Fallback, TlsServer
 from sharedlogkv_replica.client_load import measure_client_load
 from sharedlogkv_replica.config import Config
 from sharedlogkv_replica.core.access.access_policy import OPEN_POLICY, parse_access_policy
@@ -281,8 +281,24 @@ class App:
     ) -> None:
         if certificate is not None and key is not None:
             self._tls[port] = TlsServer(
-                port, self._reloader, certificate_file=certificate, key_file=key, client_ca_file=client_ca, alpn=alpn
+                port,
+                self._reloader,
+                certificate_file=certificate,
+                key_file=key,
+                client_ca_file=client_ca,
+                fallback=self._find_fallback(certificate),
+                alpn=alpn,
             )
+
+    def _find_fallback(self, certificate: Path) -> Fallback | None:
+        """Return the internal certificate for a port that has another certificate."""
+        config = self._config
+        name, internal, key = (
+            config.internal_tls_name,
+            config.internal_tls_certificate_file,
+            config.internal_tls_key_file,
+        )
+        return Fallback(name, internal, key) if name and internal and key and internal != certificate else None
 
     def _build_peer_endpoint(self, config: Config) -> PeerEndpoint | None:
         if config.write_mode is WriteMode.READ_ONLY or config.peer_secret_file is None:
@@ -420,6 +436,11 @@ class App:
             self.replica.state.load.book_to(RECORDS)
 
     def _follow_budget(self) -> None:
+        shared = self.data.state
+        self.replica.refusals.sample(
+            refused_connections=shared.counters.refused_connections,
+            is_at_connection_limit=shared.counters.open_connections >= shared.limits.connections,
+        )
         for server in self._client_ports:
             server.follow_budget()
 

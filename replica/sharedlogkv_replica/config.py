@@ -221,7 +221,12 @@ class Config:
     internal_tls_ca_file: Path | None = declare(
         "", _file, "PEM file of the CAs that sign the certificates of the other replicas"
     )
-    internal_tls_name: str | None = declare("", _text, "DNS name that the certificates of the other replicas must have")
+    internal_tls_name: str | None = declare(
+        "",
+        _text,
+        "DNS name that the certificates of the other replicas must have. Clients that ask for it get the internal "
+        "certificate, if the data port's certificate lacks the name",
+    )
     access_file: Path | None = declare(
         "",
         _file,

@@ -6,10 +6,11 @@
 | `addresses` | the URL of a store, lists of brokers, and the origin of a web page |
 | `settings` | the flags and environment variables of the replica and the operator |
 | `saved` | the content of a file or a Secret: text, passwords, tokens and PEM |
+| `certificate_names` | the host names in a certificate |
 | `files` | files, and TLS contexts made from them |
 
 A parser raises `ValueError`. Its message has no subject, so that the caller can put the input's name before it:
 `is empty` becomes `ca.crt is empty`. It never quotes a secret.
 
-This package needs only the standard library, and only `files` does IO.
+Only `certificate_names` needs more than the standard library, and only `files` does IO.
 """

@@ -11,8 +11,9 @@ import logging
 import ssl
 from collections.abc import Iterable
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
+from sharedlogkv.inputs.certificate_names import NameMatch, match_name
 from sharedlogkv.inputs.files import Content, load_key_pair
 from sharedlogkv.inputs.saved import parse_certificates
 from sharedlogkv_replica.aio import clock
@@ -53,6 +54,17 @@ class HandshakeFailure(enum.Enum):
     """512 newer handshakes were in progress on the port."""
 
 
+class Fallback(NamedTuple):
+    """A second certificate for clients that ask for `name` (SNI). It is served only if the first lacks this name.
+
+    No public CA signs the name of a Kubernetes Service, which the clients inside the cluster use.
+    """
+
+    name: str
+    certificate_file: Path
+    key_file: Path
+
+
 class TlsServer:
     """Puts TLS under the connections that a `Listener` accepts.
 
@@ -62,6 +74,7 @@ class TlsServer:
         certificate_file: the server's certificate, followed by its chain.
         key_file: its private key.
         client_ca_file: CAs of the optional client certificates. Without it, clients are not asked for one.
+        fallback: a second certificate.
         alpn: the application protocols, the preferred one first.
         handshake_seconds: time from the accepted connection to the end of its handshake.
         max_handshakes: handshakes in progress. A further one replaces the oldest, so silent connections can't keep
@@ -83,6 +96,7 @@ class TlsServer:
         certificate_file: Path,
         key_file: Path,
         client_ca_file: Path | None = None,
+        fallback: Fallback | None = None,
         alpn: tuple[str, ...] = ("http/1.1",),
         handshake_seconds: float = 10.0,
         max_handshakes: int = 512,
@@ -96,12 +110,26 @@ class TlsServer:
         self._steps = WorkQueue(is_urgent=True)
         self._certified: dict[TlsTransport, _CaKeys] = {}  # connections with a client certificate, and its issuers
         files = [certificate_file, key_file, *([client_ca_file] if client_ca_file else [])]
+        self._fallback: tuple[str, Content, Content] | None = None  # name, chain and key
         reloader.watch(f"{port_name}-tls", files, self._load)
+        if fallback is not None:  # A group of its own is renewed even while the other files are broken.
+            load = functools.partial(self._load_fallback, fallback.name.lower())
+            reloader.watch(f"{port_name}-fallback-tls", [fallback.certificate_file, fallback.key_file], load)
+
+    def _load_fallback(self, name: str, chain: Content, key: Content) -> None:
+        load_key_pair(create_context(is_server=True), chain, key)  # refuses broken files before they are kept
+        self._fallback = name, chain, key
+        self._load(*self._contents)
 
     def _load(self, chain: Content, key: Content, client_cas: Content | None = None) -> None:
         certificate = chain.parse(_parse_certificates)[0]
         authorities = [] if client_cas is None else client_cas.parse(_parse_certificates)
         context = self._build_context(chain, key, authorities)
+        if self._fallback is not None:
+            name, other_chain, other_key = self._fallback
+            if match_name(certificate, name) is NameMatch.NONE:
+                _switch_by_name(context, name, self._build_context(other_chain, other_key, authorities))
+        self._contents: tuple[Content, Content, Content | None] = chain, key, client_cas
         self._trusted = _keys_of(authorities)
         self.certificate, self._context = certificate, context
         # A resumed session of TLS 1.2 has a certificate, but no chain. Only the context that made it can resume it.
@@ -192,6 +220,18 @@ class TlsServer:
                 "TLS handshake failed",
                 extra={"port": self.port_name, "reason": reason.value, "address": address, "detail": detail},
             )
+
+
+def _switch_by_name(context: ssl.SSLContext, name: str, other: ssl.SSLContext) -> None:
+    """Make `context` pass the handshakes that ask for `name` to `other`."""
+
+    def switch(session: ssl.SSLObject | ssl.SSLSocket, asked: str | None, _: object) -> None:
+        if asked is not None and asked.lower() == name:
+            session.context = other
+
+    context.sni_callback = switch
+    # Otherwise a repeated ClientHello would call back into `context`, which a reload may have freed by then.
+    other.sni_callback = lambda *_: None
 
 
 def _read_issuers(session: ssl.SSLObject) -> _CaKeys:
