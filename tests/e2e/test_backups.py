@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 
 import pytest
 
+from tests.support.certificates import create_authority, issue
 from tests.support.cluster.backups import (
     SECRET,
     await_reason,
@@ -97,6 +98,30 @@ def test_a_backup_and_a_clone_have_the_keys_of_their_store(make_store, s3):
         assert read_all(copy) == expected
     with pytest.raises(CommandFailed, match=r"has no spec\.backup"):
         back_up_now(clone)
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.slow
+def test_the_plugin_and_the_job_reach_a_store_with_a_public_certificate(make_store, cluster, namespace, s3):
+    store, authority = make_store("settings"), create_authority()
+    cluster.apply_secret("server", issue(authority, names=["kv.example.com"]).entries, namespace=namespace)
+    backup = {"schedule": "@yearly", "destination": describe_folder(s3, "settings")}
+    store.apply(replicas=1, backup=backup, tls={"secretRef": {"name": "server"}})
+    assert condition_of(store.await_ready(), "CertificateLimited")["reason"] == "ServiceNameMissing"
+    store.await_service()
+    write(store, b"key", b"value")
+    assert run_plugin(store, "get", "key").strip() == "value"
+    assert back_up_now(store)["location"] in list_backups(s3, "settings")
+    outside = replace(store.credentials(), ca=authority.pem, server_name="kv.example.com")
+    with store.clients(credentials=outside) as (client,):
+        assert client.get(b"key").body == b"value"
+
+    private = issue(authority, names=[f"settings.{namespace}.svc"]).entries
+    cluster.apply_secret("server", private, namespace=namespace)
+    assert "root CA into ca.crt" in await_reason(store, "Ready", "CertificateInvalid")
+    cluster.apply_secret("server", {**private, "ca.crt": authority.pem}, namespace=namespace)
+    store.await_ready()
+    assert run_plugin(store, "get", "key").strip() == "value"
 
 
 @pytest.mark.timeout(900)

@@ -66,6 +66,8 @@ def issue(
     valid_seconds: float = _TWO_DAYS_SECONDS,
     key: PrivateKey | None = None,
     is_authority: bool = False,
+    age_seconds: float = 86400,
+    extensions: Sequence[x509.ExtensionType] = (),
 ) -> Certificate:
     """Return a certificate that suits servers and clients.
 
@@ -76,6 +78,8 @@ def issue(
         valid_seconds: time from now until it expires; negative, down to a day, for an expired certificate.
         key: the private key; a new P-256 key by default.
         is_authority: whether it may sign certificates.
+        age_seconds: time since its validity began.
+        extensions: further extensions.
     """
     key = key or ec.generate_private_key(ec.SECP256R1())
     signer = issuer.key if issuer else key
@@ -87,7 +91,7 @@ def issue(
         .issuer_name(issuer.parsed.subject if issuer else subject)
         .public_key(key.public_key())
         .serial_number(x509.random_serial_number())
-        .not_valid_before(now - timedelta(days=1))
+        .not_valid_before(now - timedelta(seconds=age_seconds))
         .not_valid_after(now + timedelta(seconds=valid_seconds))
         .add_extension(x509.BasicConstraints(ca=is_authority, path_length=None), critical=True)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
@@ -96,6 +100,8 @@ def issue(
     if is_authority:
         signs_certificates = x509.KeyUsage(False, False, False, False, False, True, False, False, False)
         builder = builder.add_extension(signs_certificates, critical=True)
+    for extension in extensions:
+        builder = builder.add_extension(extension, critical=False)
     if names:
         builder = builder.add_extension(x509.SubjectAlternativeName(map(_parse_name, names)), critical=False)
     return Certificate(builder.sign(signer, hashes.SHA256()), key)

@@ -37,6 +37,8 @@ CLOCK_SKEW: Final = timedelta(hours=1)
 
 GenerateKey = Callable[[], EllipticCurvePrivateKey]
 
+_AUTHORITY_NAME: Final = "SharedLogKV CA"
+
 _KEY_LIMIT_BYTES: Final = 16 << 10
 """An RSA key of 16,384 bits, the largest that OpenSSL uses, has 13 KiB as PEM."""
 
@@ -83,9 +85,14 @@ def renew_authority(authority: KeyPair | None, *, now: datetime, generate_key: G
         return authority
     key = generate_key()
     # Some clients look up a CA by its name alone, so the CAs of a bundle need different names.
-    name = _build_name(f"SharedLogKV CA {_identify(key).digest.hex()[:16]}")
+    name = _build_name(f"{_AUTHORITY_NAME} {_identify(key).digest.hex()[:16]}")
     builder = _begin_certificate(key, is_authority=True, now=now).subject_name(name).issuer_name(name)
     return KeyPair(builder.sign(key, SHA256()), key)
+
+
+def is_generated(certificate: x509.Certificate) -> bool:
+    """Return True if the certificate names a CA of `renew_authority`."""
+    return _AUTHORITY_NAME.encode() in certificate.tbs_certificate_bytes
 
 
 def renew_bundle(
@@ -93,7 +100,7 @@ def renew_bundle(
 ) -> tuple[x509.Certificate, ...]:
     """Return the CAs to trust: the current CA, and earlier CAs while a replica may still use them."""
     current = authority.certificate
-    if tls.pair is not None and _is_issued_by(tls.pair.certificate, current):
+    if tls.pair is not None and is_issued_by(tls.pair.certificate, current):
         issued_at = tls.pair.certificate.not_valid_before_utc + CLOCK_SKEW
         if now >= issued_at + overlap:
             return (current,)
@@ -115,7 +122,7 @@ def renew_server_tls(
     names = x509.SubjectAlternativeName([*map(x509.DNSName, dns_names), x509.IPAddress(IPv4Address("127.0.0.1"))])
     if tls.pair is None or not _is_trusted(tls.pair.certificate, bundle, now):
         is_outdated = True
-    elif _is_issued_by(tls.pair.certificate, authority.certificate):
+    elif is_issued_by(tls.pair.certificate, authority.certificate):
         has_names = any(extension.value == names for extension in tls.pair.certificate.extensions)
         is_outdated = not has_names or _is_due(tls.pair.certificate, now)
     else:
@@ -138,7 +145,7 @@ def parse_key_pair(certificate_pem: bytes, key_pem: bytes) -> KeyPair | None:
 def parse_authority(certificate_pem: bytes, key_pem: bytes) -> KeyPair | None:
     """Return the pair if it is an intact, self-signed CA; otherwise None."""
     pair = parse_key_pair(certificate_pem, key_pem)
-    if pair is None or not _is_issued_by(pair.certificate, pair.certificate):
+    if pair is None or not is_issued_by(pair.certificate, pair.certificate):
         return None
     values = [extension.value for extension in pair.certificate.extensions]
     return pair if any(isinstance(value, x509.BasicConstraints) and value.ca for value in values) else None
@@ -214,7 +221,7 @@ def identify_issuer(chain: Sequence[x509.Certificate], bundle: Sequence[x509.Cer
         key_id = top.extensions.get_extension_for_class(x509.AuthorityKeyIdentifier).value.key_identifier
     except (x509.ExtensionNotFound, x509.DuplicateExtension, x509.UnsupportedGeneralNameType, ValueError):
         key_id = None
-    keys = (issuer.public_key() for issuer in (top, *bundle) if _is_issued_by(top, issuer))
+    keys = (issuer.public_key() for issuer in (top, *bundle) if is_issued_by(top, issuer))
     key_id = key_id or next((x509.SubjectKeyIdentifier.from_public_key(key).digest for key in keys), b"")
     return hashlib.sha256(top.issuer.public_bytes() + key_id).hexdigest()[:16]
 
@@ -275,11 +282,12 @@ def _is_valid(certificate: x509.Certificate, now: datetime) -> bool:
 
 
 def _is_trusted(certificate: x509.Certificate, bundle: Sequence[x509.Certificate], now: datetime) -> bool:
-    issuers = (issuer for issuer in bundle if _is_issued_by(certificate, issuer))
+    issuers = (issuer for issuer in bundle if is_issued_by(certificate, issuer))
     return _is_valid(certificate, now) and any(_is_valid(issuer, now) for issuer in issuers)
 
 
-def _is_issued_by(certificate: x509.Certificate, issuer: x509.Certificate) -> bool:
+def is_issued_by(certificate: x509.Certificate, issuer: x509.Certificate) -> bool:
+    """Return True if `issuer` has signed the certificate."""
     try:
         certificate.verify_directly_issued_by(issuer)
     except (ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):

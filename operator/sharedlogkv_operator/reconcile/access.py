@@ -4,6 +4,7 @@ It is the first step and depends on no other, so that no problem of Kafka or of 
 """
 
 import asyncio
+import contextlib
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -16,6 +17,7 @@ from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.access.access_file import Issuer
 from sharedlogkv_operator.core.access.ca_changes import describe_ca_change
+from sharedlogkv_operator.core.access.client_check import ClientReport, is_spec_applied, parse_last_report
 from sharedlogkv_operator.core.access.store_secrets import StoreSecrets, list_user_secrets
 from sharedlogkv_operator.core.children.diff import Child, find_foreign_child
 from sharedlogkv_operator.core.children.manifests import build_selector_text
@@ -29,6 +31,7 @@ from sharedlogkv_operator.core.model.resource import Identity, Resource, SecretR
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.children import describe_conflict, describe_failure
+from sharedlogkv_operator.reconcile.client_reports import CheckedSecrets, ClientReports
 from sharedlogkv_operator.reconcile.schedule import SOON_SECONDS
 
 TOKEN_BYTES: Final = 32
@@ -46,6 +49,7 @@ class AccessResult:
 
     Attributes:
         problem: the reason why a Secret was not written.
+        clients: tells whether clients can connect. It joins the outcome once the replicas were observed.
         unusable: the credentials and certificates of the spec that have no effect.
         is_waiting: True if the step has more to do after some time.
         client_trust: the CAs that clients must trust; None if they are unknown.
@@ -53,6 +57,7 @@ class AccessResult:
     """
 
     problem: Finding | None
+    clients: ClientReport
     unusable: Finding | None = None
     is_waiting: bool = False
     client_trust: ClientTrust | None = None
@@ -83,6 +88,7 @@ class AccessStep:
         self._up_to_date: dict[str, object] = {}  # `input_version` by uid
         self._repeated_writes: dict[str, tuple[object, int]] = {}  # by uid: the last `input_version`, and a count
         self._cleared_at = now()
+        self._reports = ClientReports()
 
     async def reconcile(self, resource: Resource) -> AccessResult:
         """Write the outdated Secrets, and annotate the pods that may have older files."""
@@ -94,11 +100,12 @@ class AccessStep:
                 self._count_write(secrets, has_failed=problem is not None)
             is_delivering = await self._annotate_pods(resource.identity, secrets.mounted_version)
         except (KubeRefused, KubeUnavailable) as error:
-            return AccessResult(describe_failure(error))
-        trust = secrets.find_client_trust()
+            return AccessResult(describe_failure(error), parse_last_report(resource))
+        trust, checked = secrets.find_client_trust(), await self._reports.check(secrets)
         return AccessResult(
             problem,
-            _describe_unusable(secrets),
+            checked.report,
+            _describe_unusable(secrets, checked),
             is_waiting=is_delivering or secrets.is_rotating,
             client_trust=trust,
             events=describe_ca_change(secrets, trust),
@@ -119,7 +126,15 @@ class AccessStep:
             elif _is_outdated(secrets, name):
                 lines.append(f"{'change' if secrets.live[name] else 'create'} Secret {name}")
         lines += (f"delete Secret {name}" for name in secrets.obsolete_names)
-        return lines, _describe_unusable(secrets)
+        return lines, _describe_unusable(secrets, await self._reports.check(secrets))
+
+    async def check_paused(self, resource: Resource) -> ClientReport:
+        """Return `AccessResult.clients` without a write. In a paused store, nothing repairs or renews the Secrets."""
+        with contextlib.suppress(KubeRefused, KubeUnavailable):  # `plan` reports these errors
+            deployment = await self._kube.get_child("Deployment", resource.identity.namespace, resource.identity.name)
+            if deployment is not None and is_spec_applied(resource, deployment):
+                return (await self._reports.check(await self._read(resource, fresh=False))).report
+        return parse_last_report(resource)
 
     def _needs_write(self, secrets: StoreSecrets) -> bool:
         if abs(secrets.now - self._cleared_at) >= RENEWAL_CHECK:
@@ -258,6 +273,6 @@ def _find_conflict(secrets: StoreSecrets, name: str) -> Finding | None:
     return None if foreign is None else describe_conflict(foreign)
 
 
-def _describe_unusable(secrets: StoreSecrets) -> Finding | None:
-    problems = secrets.find_problems()
+def _describe_unusable(secrets: StoreSecrets, checked: CheckedSecrets) -> Finding | None:
+    problems = [*secrets.find_problems(), *filter(None, [checked.load_problem])]
     return Finding(Reason.ACCESS_INVALID, "; ".join(problems)) if problems else None

@@ -157,6 +157,7 @@ class Reconciler:
                 return await self._refuse(resource, refusal)
             if pause is not None:
                 outcome = await self._dry_run.plan(await self._memory.plan(resource), pause)
+                outcome = (await self._access.check_paused(resource)).add_to(outcome)
                 return await self._report(resource, await self._lost_revisions.reconcile(resource, outcome))
             resource = await self._reporter.acknowledge(resource)
             return await self._converge(resource)
@@ -176,7 +177,7 @@ class Reconciler:
         resource, outcome = await self._migration.orphan_old_replicas(resource, access.add_to(outcome))
         resource, outcome = await self._last_copy.record(resource, outcome)
         outcome = await self._children.reconcile(self._memory.resize(resource, outcome.replicas), outcome)
-        outcome = await self._observer.check(resource, outcome)
+        outcome = access.clients.add_to(await self._observer.check(resource, outcome))
         outcome = await self._lost_revisions.reconcile(resource, outcome)
         outcome = await self._restore.reconcile(resource, outcome)
         outcome = await self._last_copy.back_up(resource, outcome)
@@ -205,6 +206,7 @@ class Reconciler:
             resource, outcome = await self._last_copy.record(resource, outcome)
             resized = self._memory.resize(resource, outcome.replicas)
             outcome = await self._children.reconcile(resized, access.add_to(outcome))
+            outcome = access.clients.add_to(outcome)
             outcome = await self._last_copy.back_up(resource, outcome)
         return await self._report(resource, await self._lost_revisions.reconcile(resource, outcome))
 

@@ -115,8 +115,14 @@ async def test_without_ca_crt_only_another_root_has_an_event_also_after_a_time_w
 
 async def test_the_operators_ca_matters_only_while_it_signs_for_the_clients():
     world, authority = await settled(), create_authority()
-    serve(world, issue(authority), authority)
+    serve(world, issue(authority, names=["store.demo.svc"]), authority)
     world.kube.change_spec("demo", "store", tls=OWN_CERTIFICATE)
     assert list(await take_warnings(world)) == ["CAChanged"]
     del world.kube.secrets["demo", "store-operator"]
     assert await take_warnings(world) == await take_warnings(world, after_seconds=60) == {}
+
+
+async def test_the_operators_ca_matters_if_the_own_certificate_lacks_the_services_name():
+    world = await serving(issue(create_authority(), names=["kv.example.com"]))
+    del world.kube.secrets["demo", "store-operator"]
+    assert "Before 2026-01-01T00:01:00Z" in (await take_warnings(world))["CAAdded"]

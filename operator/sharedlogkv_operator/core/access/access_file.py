@@ -48,6 +48,34 @@ class AccessFile(NamedTuple):
     problems: list[str]
 
 
+class _Login(ApiStruct, frozen=True):
+    name: str
+    token_hashes: tuple[str, ...] = ()
+
+
+class Logins(ApiStruct, frozen=True):
+    """The tokens that a stored access.json admits."""
+
+    open: bool = False
+    users: tuple[_Login, ...] = ()
+
+    def list_hashes(self, user: str) -> tuple[str, ...]:
+        """Return the hashes of a user's tokens."""
+        return next((login.token_hashes for login in self.users if login.name == user), ())
+
+    def accepts(self, user: str, token: bytes) -> bool:
+        """Return True if the token belongs to the user."""
+        return _hash(token) in self.list_hashes(user)
+
+
+def parse_logins(content: bytes) -> Logins | None:
+    """Return the logins in an access.json, or None if it is damaged."""
+    try:
+        return msgspec.json.decode(content, type=Logins)
+    except (msgspec.DecodeError, UnicodeDecodeError):
+        return None
+
+
 def parse_token(entry: bytes | None) -> bytes | None:
     """Return the token without a byte order mark and surrounding white space, or None if it is missing or unusable."""
     token = to_utf8(entry or b"").strip()

@@ -37,6 +37,8 @@ def describe_ca_change(secrets: StoreSecrets, trust: ClientTrust | None) -> tupl
         return (Event(True, EventReason.CA_CHANGED.value, message),)
     if set(trust.authorities) <= set(before.authorities):
         return ()
-    deadline = f"the certificate in the Secret {source.name} changes" if source else format_time(secrets.switch_time)
+    deadline = format_time(secrets.switch_time)
+    if source and not secrets.is_rotating_for_service:
+        deadline = f"the certificate in the Secret {source.name} changes"
     message = f"{bundle} has a new CA. Before {deadline}, update all copies of this file, and restart {_CLIENTS}"
     return (Event(True, EventReason.CA_ADDED.value, message),)

@@ -19,6 +19,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
+from sharedlogkv.inputs.certificate_names import NameMatch, match_name
 from sharedlogkv_operator.core import certificates
 from sharedlogkv_operator.core.access.access_file import (
     AccessFile,
@@ -62,6 +63,8 @@ CA_VARIABLE_ENTRY: Final = "SLKV_CA"
 USER_ENTRY: Final = "SLKV_USER"
 USER_SECRETS_ENTRY: Final = "user-secrets"
 PUBLISHED_ENTRY: Final = "ca-published-at"
+
+UNLOADABLE_ADVICE: Final = "Correct that Secret: running replicas keep their last certificate, but no new pod starts"
 
 _SECRET_NAME: Final = re.compile(r"[a-z0-9][-a-z0-9.]*")
 
@@ -143,7 +146,7 @@ class StoreSecrets:
             identity.name_secret(SecretRole.REPLICA): self._build_replica_entries,
         }
         wanted = builders[name]() if name in builders else self._build_user_entries(self._select_users()[name])
-        stored, labels = self._read_owned(name), get_object(self.live[name] or {}, "metadata", "labels")
+        stored, labels = self.read_owned(name), get_object(self.live[name] or {}, "metadata", "labels")
         if wanted.items() <= stored.items() and build_labels(identity).items() <= labels.items():
             return None
         manifest = build_secret(identity, name, wanted)
@@ -158,15 +161,47 @@ class StoreSecrets:
             for user in self.resource.spec.access.users
             if user.secret_name and selected.get(user.secret_name) is not user
         ]
-        if (source := self.resource.spec.tls.secret_ref) is not None:
-            secrets = {source.name: parse_entries(self.live[source.name])}
-            check_key = functools.partial(certificates.check_key_pair, secrets[source.name].get(CERTIFICATE_ENTRY, b""))
-            problem = find_entry_problem(secrets, source.name, CERTIFICATE_ENTRY, certificates.check_certificates)
-            problems += filter(None, [problem or find_entry_problem(secrets, source.name, KEY_ENTRY, check_key)])
-            if secrets[source.name].get(CA_ENTRY):  # some issuers leave it out or empty
-                problem = find_entry_problem(secrets, source.name, CA_ENTRY, certificates.check_certificates)
-                problems += filter(None, [problem])
+        if problem := self.find_key_pair_problem():
+            problems.append(f"{problem}. {UNLOADABLE_ADVICE}")
+        if problem := self._find_ca_problem():
+            problems.append(f"{problem}. Put the certificate's root CA there")
         return problems
+
+    def find_key_pair_problem(self) -> str | None:
+        """Return why the certificate or the key of `tls.secretRef` is unusable, or None."""
+        if (source := self.resource.spec.tls.secret_ref) is None:
+            return None
+        secrets = {source.name: self.read_own_certificate()}
+        check_key = functools.partial(certificates.check_key_pair, secrets[source.name].get(CERTIFICATE_ENTRY, b""))
+        problem = find_entry_problem(secrets, source.name, CERTIFICATE_ENTRY, certificates.check_certificates)
+        return problem or find_entry_problem(secrets, source.name, KEY_ENTRY, check_key)
+
+    def _find_ca_problem(self) -> str | None:
+        source, entries = self.resource.spec.tls.secret_ref, self.read_own_certificate()
+        if source is None or not entries.get(CA_ENTRY):  # some issuers leave it out or empty
+            return None
+        return find_entry_problem({source.name: entries}, source.name, CA_ENTRY, certificates.check_certificates)
+
+    def read_own_certificate(self) -> Entries:
+        """Return the entries of the Secret in `tls.secretRef`, if there is one."""
+        source = self.resource.spec.tls.secret_ref
+        return parse_entries(self.live[source.name]) if source else {}
+
+    def match_service_name(self) -> NameMatch | None:
+        """Return where the certificate of `tls.secretRef` has the Service's name; None without such a certificate."""
+        chain = certificates.parse_bundle(self.read_own_certificate().get(CERTIFICATE_ENTRY, b""))
+        return match_name(chain[0], self.resource.identity.host) if chain else None
+
+    def list_client_secrets(self) -> dict[str, str]:
+        """Return the user of each Secret for clients, by its name. Secrets that only the spec has yet are left out."""
+        identity = self.resource.identity
+        recorded = list_user_secrets(identity, self.live[identity.name_secret(SecretRole.OPERATOR)] or {})
+        users = {
+            name: self.read_owned(name).get(USER_ENTRY, b"").decode(errors="replace") or user.name
+            for name, user in self._select_users().items()
+            if name in recorded
+        }
+        return {identity.name_secret(SecretRole.ADMIN): "admin", **users}
 
     @property
     def mounted_version(self) -> str:
@@ -183,7 +218,12 @@ class StoreSecrets:
     @property
     def is_rotating(self) -> bool:
         """True while the bundle has an earlier CA."""
-        return len(certificates.parse_bundle(self._read(SecretRole.REPLICA).get(CA_ENTRY, b""))) > 1
+        return len(certificates.parse_bundle(self.read(SecretRole.REPLICA).get(CA_ENTRY, b""))) > 1
+
+    @property
+    def is_rotating_for_service(self) -> bool:
+        """True while the operator's CA is replaced, if it signs for the Service's name in spite of `tls.secretRef`."""
+        return self.is_rotating and self.match_service_name() is NameMatch.NONE
 
     @property
     def switch_time(self) -> datetime:
@@ -192,13 +232,13 @@ class StoreSecrets:
 
     def find_client_trust(self) -> ClientTrust | None:
         """Return the CAs that clients must trust; None without TLS, or while a Secret is missing or damaged."""
-        tls, published = self.resource.spec.tls, self._read(SecretRole.ADMIN).get(CA_ENTRY, b"")
-        served = parse_entries(self.live[tls.secret_ref.name]) if tls.secret_ref else self._read(SecretRole.REPLICA)
+        tls, published = self.resource.spec.tls, self.read(SecretRole.ADMIN).get(CA_ENTRY, b"")
+        served = self.read_own_certificate() if tls.secret_ref else self.read(SecretRole.REPLICA)
         chain = certificates.parse_bundle(served.get(CERTIFICATE_ENTRY, b""))
         if tls.mode is TlsMode.DISABLED or not chain or not published:
             return None
-        # With a certificate of the user, the operator's CA only signs for the ports that clients don't use.
-        bundle = certificates.parse_bundle(served.get(CA_ENTRY, b"") if tls.secret_ref else published)
+        is_only_own = tls.secret_ref is not None and not self.is_rotating_for_service
+        bundle = certificates.parse_bundle(served.get(CA_ENTRY, b"") if is_only_own else published)
         fingerprints = sorted(set(map(certificates.compute_fingerprint, bundle)))
         return ClientTrust(certificates.identify_issuer(chain, bundle), fingerprints)
 
@@ -210,7 +250,7 @@ class StoreSecrets:
         authority = certificates.renew_authority(self._parse_authority(), now=self.now, generate_key=self.generate_key)
         user_secrets = " ".join(sorted({*self._select_users(), *self._find_user_secrets()})).encode()
         # The entry is written only if a user has a Secret, or to empty an earlier list.
-        has_list = bool(user_secrets) or USER_SECRETS_ENTRY in self._read(SecretRole.OPERATOR)
+        has_list = bool(user_secrets) or USER_SECRETS_ENTRY in self.read(SecretRole.OPERATOR)
         return {
             CA_ENTRY: authority.certificate_pem,
             CA_KEY_ENTRY: authority.key_pem,
@@ -227,7 +267,7 @@ class StoreSecrets:
 
     def _build_client_entries(self, user: str, token: bytes) -> Entries:
         etcdctl = build_etcdctl_entries(self.resource, user=user, token=token)
-        return {**self._build_address_entries(), TOKEN_ENTRY: token, **etcdctl}
+        return {**self.build_address_entries(), TOKEN_ENTRY: token, **etcdctl}
 
     def _select_users(self) -> dict[str, User]:
         """Return the users that get a Secret, by its name."""
@@ -236,7 +276,7 @@ class StoreSecrets:
 
     def _may_have(self, user: User, name: str) -> bool:
         """Return True if the Secret already belongs to the user, or if nothing else uses its name."""
-        if self._read_owned(name).get(USER_ENTRY) == user.name.encode():
+        if self.read_owned(name).get(USER_ENTRY) == user.name.encode():
             return True
         identity, spec = self.resource.identity, self.resource.spec
         reserved = {*identity.secret_names, *spec.tls.secret_names, *spec.kafka.secret_names}
@@ -246,24 +286,25 @@ class StoreSecrets:
 
     def _find_token(self, user: User) -> bytes | None:
         """Return the stored token in a user's Secret. A token never passes from one user to another."""
-        entries = self._read_owned(user.secret_name or "")
+        entries = self.read_owned(user.secret_name or "")
         return parse_token(entries.get(TOKEN_ENTRY)) if entries.get(USER_ENTRY) == user.name.encode() else None
 
     def _find_user_secrets(self) -> set[str]:
         """Return the names of the stored Secrets that were generated for present or former users."""
         names = self.live.keys() - self.resource.identity.secret_names
-        return {name for name in names if self._read_owned(name)}
+        return {name for name in names if self.read_owned(name)}
 
-    def _build_address_entries(self) -> Entries:
+    def build_address_entries(self) -> Entries:
         """Return the URL and the CAs, which all clients need."""
         tls = self._parse_server_tls()
         bundle = tls.bundle
         if (authority := self._parse_authority()) is not None:
             bundle = certificates.renew_bundle(tls, authority, overlap=self._overlap, now=self.now)
-        if (source := self.resource.spec.tls.secret_ref) is not None:
-            if self.live[source.name] is None:  # The replicas keep its certificate, so clients must keep its CA.
-                bundle += certificates.parse_bundle(self._read(SecretRole.ADMIN).get(CA_ENTRY, b""))
-            bundle += certificates.parse_bundle(parse_entries(self.live[source.name]).get(CA_ENTRY, b""))
+        if self.find_key_pair_problem() or self._find_ca_problem():
+            # The replicas may still serve the last certificate, so clients must keep its CA.
+            published = certificates.parse_bundle(self.read(SecretRole.ADMIN).get(CA_ENTRY, b""))
+            bundle += tuple(each for each in published if not certificates.is_generated(each))
+        bundle += certificates.parse_bundle(self.read_own_certificate().get(CA_ENTRY, b""))
         return {
             URL_ENTRY: build_endpoint(self.resource).encode(),
             CA_ENTRY: certificates.format_bundle(dict.fromkeys(bundle)),
@@ -291,7 +332,7 @@ class StoreSecrets:
         }
 
     def _build_access_file(self) -> AccessFile:
-        operator, admin = self._read(SecretRole.OPERATOR), self._read(SecretRole.ADMIN)
+        operator, admin = self.read(SecretRole.OPERATOR), self.read(SecretRole.ADMIN)
         generated = self._find_user_secrets()
         return build_access_file(
             self.resource,
@@ -302,7 +343,7 @@ class StoreSecrets:
             },
             # A generated token belongs to one user, so `tokenSecretRefs` can't give it to another.
             secrets={name: {} if name in generated else parse_entries(secret) for name, secret in self.live.items()},
-            issuer=self.issuer or parse_issuer(self._read(SecretRole.REPLICA).get(ACCESS_ENTRY, b"")),
+            issuer=self.issuer or parse_issuer(self.read(SecretRole.REPLICA).get(ACCESS_ENTRY, b"")),
             generated_tokens={
                 user.name: token for user in self._select_users().values() if (token := self._find_token(user))
             },
@@ -310,15 +351,15 @@ class StoreSecrets:
 
     def _keep_tokens(self, role: SecretRole, *names: str) -> Entries:
         """Return the stored tokens, with a new token for each that is missing or unusable."""
-        entries = self._read(role)
+        entries = self.read(role)
         return {name: parse_token(entries.get(name)) or self.generate_token() for name in names}
 
     def _parse_authority(self) -> certificates.KeyPair | None:
-        entries = self._read(SecretRole.OPERATOR)
+        entries = self.read(SecretRole.OPERATOR)
         return certificates.parse_authority(entries.get(CA_ENTRY, b""), entries.get(CA_KEY_ENTRY, b""))
 
     def _parse_server_tls(self) -> certificates.ServerTls:
-        entries = self._read(SecretRole.REPLICA)
+        entries = self.read(SecretRole.REPLICA)
         try:
             published_at = datetime.fromisoformat(entries.get(PUBLISHED_ENTRY, b"").decode()).replace(tzinfo=UTC)
         except ValueError:
@@ -332,10 +373,12 @@ class StoreSecrets:
     def _get_version(self, name: str) -> object:
         return get_object(self.live[name] or {}, "metadata").get("resourceVersion")
 
-    def _read(self, role: SecretRole) -> Entries:
-        return self._read_owned(self.resource.identity.name_secret(role))
+    def read(self, role: SecretRole) -> Entries:
+        """Return the entries of one of the three Secrets that every store has."""
+        return self.read_owned(self.resource.identity.name_secret(role))
 
-    def _read_owned(self, name: str) -> Entries:
+    def read_owned(self, name: str) -> Entries:
+        """Return the entries of a Secret, or none if it is missing or foreign."""
         return {} if self.is_foreign(name) else parse_entries(self.live.get(name))
 
 
