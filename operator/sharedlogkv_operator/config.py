@@ -151,10 +151,12 @@ class Config:
         default_meaning="none",
     )
     upgrade_pause_seconds: float = declare(
-        "30", _duration(0, 86400), "Pause between the rollouts of two stores after an operator upgrade."
+        "30", _duration(0, 86400), "Time for which an upgraded store must serve before the next store is upgraded."
     )
     upgrade_timeout_seconds: float = declare(
-        "900", _duration(0, 86400), "Longest time for which one store's rollout delays the next store."
+        "900",
+        _duration(0, 86400),
+        "Time in which a store's first new pod must be ready, or the upgrade halts. 0: it never halts.",
     )
     network_policies: bool = declare("true", parse_boolean, "false removes the NetworkPolicies of all stores.")
     admin_clients: Sequence[JsonObject] | None = declare(

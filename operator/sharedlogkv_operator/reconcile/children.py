@@ -42,7 +42,7 @@ from sharedlogkv_operator.core.children.scaling import (
     autoscaler_owns_replicas,
     count_replicas,
 )
-from sharedlogkv_operator.core.children.upgrade import add_upgrade_labels, has_current_generation
+from sharedlogkv_operator.core.children.upgrade import Turn, add_upgrade_labels, has_current_generation, keep_template
 from sharedlogkv_operator.core.children.write_mode import Workload, choose_write_mode, parse_template_mode
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
@@ -64,7 +64,7 @@ from sharedlogkv_operator.core.topic.topic_check import (
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.rollout_pause import RolloutPause
 from sharedlogkv_operator.reconcile.schedule import SOON_SECONDS
-from sharedlogkv_operator.reconcile.upgrade import UpgradeGate
+from sharedlogkv_operator.reconcile.upgrade import Permit, UpgradeGate
 
 KINDS: Final = ("NetworkPolicy", "Deployment", "Service", "PodDisruptionBudget")
 """These children change together or not at all. The CronJob changes alone, so its faults stop no care of the store."""
@@ -93,13 +93,20 @@ class _Group:
 
     read: ReadChildren
     needs_write: Callable[[Child], bool]
+    turn: Turn = Turn.NOT_NEEDED
 
 
 class Children:
     """Manages the objects that stores own."""
 
     def __init__(
-        self, kube: KubeClient, *, config: Config, scaling_registry: ScalingRegistry, now: Callable[[], datetime]
+        self,
+        kube: KubeClient,
+        upgrades: UpgradeGate,
+        *,
+        config: Config,
+        scaling_registry: ScalingRegistry,
+        now: Callable[[], datetime],
     ) -> None:
         """Create the step. All stores share it."""
         self._kube = kube
@@ -109,7 +116,7 @@ class Children:
         self._altered = AlteredWrites()
         self._pause = RolloutPause(kube)
         self._kinds = KINDS if config.pod_monitor is None else (*KINDS, "PodMonitor")
-        self._upgrades = UpgradeGate(kube, config=config, now=now)
+        self._upgrades = upgrades
 
     async def reconcile(self, resource: Resource, outcome: Outcome) -> Outcome:
         """Apply the children of a bound resource.
@@ -120,6 +127,7 @@ class Children:
             return outcome
         resource = replace(resource, binding=binding)
         finding = await _catch_failure(self._adopt(resource, self._kinds))
+        finding = await _catch_failure(self._upgrades.observe(resource)) or finding
         if await self._pause.is_needed(resource):
             not_paused = await _catch_failure(self._pause.pause(resource))
             not_banned = await _catch_failure(self._write_outdated(resource, self._select_eviction_ban(resource)))
@@ -152,8 +160,10 @@ class Children:
             return [f"adopt {kind} {identity.name}" for kind in orphans]
         if await self._pause.is_needed(resource):
             return await self._plan_pause(resource)
-        read, cached, decision = await self._decide_rollout(resource, topic_id=topic_id, check=check)
-        may_roll = decision is not RolloutDecision.AFTER_CHECK
+        read = partial(self._read_children, resource, topic_id=topic_id, check=check, is_blocked=False)
+        cached = await read(fresh=False)
+        is_waiting = await self._upgrades.would_wait(resource, _find_deployment(cached))
+        may_roll = decide_rollout(resource, _find_deployment(cached), check) is not RolloutDecision.AFTER_CHECK
 
         def is_shown(child: Child) -> bool:  # The mere record of a new generation is no change for the user.
             return _needs_write(resource, child, may_roll=may_roll) and is_outdated(identity, child)
@@ -162,7 +172,7 @@ class Children:
         if isinstance(changes, Finding):
             return [changes.message]
         lines = [] if may_roll else [ROLLOUT_HELD.message]
-        if decision is RolloutDecision.IN_TURN and not await self._upgrades.would_grant_turn(identity):
+        if may_roll and is_waiting:
             lines.append(WAITING_FOR_TURN.message)
         lines += _describe_changes(changes) + await self._plan_cron_job(resource)
         if may_roll and await self._pause.would_resume(resource):
@@ -180,7 +190,7 @@ class Children:
 
     async def _reconcile_cron_job(self, resource: Resource, outcome: Outcome) -> Outcome:
         """Apply or delete the CronJob, and add a failure to the outcome as a problem of the backups alone."""
-        wanted = self._build_cron_job(resource)
+        wanted = self._build_cron_job(self._upgrades.keep_image(resource))
         finding = await _catch_failure(self._adopt(resource, ["CronJob"]))
         finding = finding or await _catch_failure(
             self._write_outdated(resource, self._select(resource, "CronJob", wanted))
@@ -241,38 +251,26 @@ class Children:
 
         return _Group(read, partial(is_outdated, resource.identity))
 
-    async def _decide_rollout(
-        self, resource: Resource, *, topic_id: str, check: TopicCheck, is_blocked: bool = False
-    ) -> tuple[ReadChildren, Sequence[Child], RolloutDecision]:
-        """Return the reader of the children that change together, their cached state, and the decision on it."""
-        is_unseen = check is TopicCheck.TOPIC_UNSEEN
-        read = partial(self._read_children, resource, topic_id=topic_id, keeps_brokers=is_unseen, is_blocked=is_blocked)
-        cached = await read(fresh=False)
-        deployment = next(child for child in cached if child.kind == "Deployment")
-        return read, cached, decide_rollout(resource, deployment, check)
-
     async def _apply(self, resource: Resource, *, topic_id: str, check: TopicCheck, is_blocked: bool) -> Finding | None:
         """Write the outdated children. Return None, or a conflict, `ROLLOUT_HELD` or `WAITING_FOR_TURN`.
 
         Raises:
             KubeUnavailable, KubeRefused: a request failed. Some children may have been written.
         """
-        read, cached, decision = await self._decide_rollout(
-            resource, topic_id=topic_id, check=check, is_blocked=is_blocked
-        )
-
-        async def write(*, may_roll: bool) -> Finding | None:
-            group = _Group(read, partial(_needs_write, resource, may_roll=may_roll))
-            return await self._write_outdated(resource, group, cached)
-
-        match decision:
-            case RolloutDecision.NOW:
-                return await write(may_roll=True)
-            case RolloutDecision.AFTER_CHECK:
-                return await write(may_roll=False) or ROLLOUT_HELD
-            case RolloutDecision.IN_TURN:
-                async with self._upgrades.request_turn(resource.identity) as has_turn:
-                    return await write(may_roll=has_turn) or (None if has_turn else WAITING_FOR_TURN)
+        read = partial(self._read_children, resource, topic_id=topic_id, check=check, is_blocked=is_blocked)
+        cached = await read(fresh=False)
+        deployment = _find_deployment(cached)
+        decision = decide_rollout(resource, deployment, check)
+        async with self._upgrades.request_turn(resource, deployment, is_able=check is TopicCheck.PASSED) as permit:
+            is_waiting = permit.turn is Turn.WAIT
+            may_roll = decision is RolloutDecision.NOW or (decision is RolloutDecision.IN_TURN and not is_waiting)
+            group = _Group(
+                partial(read, permit=permit), partial(_needs_write, resource, may_roll=may_roll), permit.turn
+            )
+            conflict = await self._write_outdated(resource, group, () if is_waiting else cached)
+        if decision is RolloutDecision.AFTER_CHECK:
+            return conflict or ROLLOUT_HELD
+        return conflict or (WAITING_FOR_TURN if is_waiting else None)
 
     async def _write_outdated(self, resource: Resource, group: _Group, cached: Sequence[Child] = ()) -> Finding | None:
         """Write the children that need it. Return the conflict that prevents this, if there is one."""
@@ -280,7 +278,7 @@ class Children:
         if isinstance(changes, Finding):
             return changes
         for child, change in changes:
-            written = replace(child, live=await self._write(resource, change))
+            written = replace(child, live=await self._write(resource, change, group.turn))
             self._altered.record(resource.identity, written, is_altered=group.needs_write(written))
         return None
 
@@ -333,18 +331,32 @@ class Children:
         return choose_write_mode(wanted, Workload(deployment, replica_sets, pods))
 
     async def _read_children(
-        self, resource: Resource, *, topic_id: str, keeps_brokers: bool, is_blocked: bool, fresh: bool
+        self,
+        resource: Resource,
+        *,
+        topic_id: str,
+        check: TopicCheck,
+        is_blocked: bool,
+        fresh: bool,
+        permit: Permit | None = None,
     ) -> list[Child]:
-        """Return all children in the order of writing. Pods need the NetworkPolicy from their start."""
+        """Return all children in the order of writing. Pods need the NetworkPolicy from their start.
+
+        Without a permit, the Deployment is built as after the store's upgrade.
+        """
         identity, config = resource.identity, self._config
         deployment = await self._kube.get_child("Deployment", identity.namespace, identity.name, fresh=fresh)
         is_moving = deployment is not None and has_other_topic(deployment, topic_id)
-        spec = await self._choose_spec(resource, deployment, keeps_brokers=keeps_brokers and not is_moving)
+        keeps_brokers = check is TopicCheck.TOPIC_UNSEEN and not is_moving
+        spec = await self._choose_spec(resource, deployment, keeps_brokers=keeps_brokers)
         resource = replace(resource, spec=spec)
 
         read = partial(self._read_child, resource, fresh=fresh)
         owner = await name_owner(self._kube, identity)
-        manifest = build_deployment(resource, topic_id=topic_id, owner=owner, default_image=config.replica_image)
+        permit = permit or Permit(Turn.NOT_NEEDED, config.replica_image)
+        manifest = build_deployment(resource, topic_id=topic_id, owner=owner, default_image=permit.image)
+        if permit.turn is Turn.WAIT and deployment is not None:
+            manifest = keep_template(resource, manifest, deployment)
         manifest = choose_strategy(manifest, deployment, topic_id=topic_id, is_blocked=is_blocked)
         children = [
             await read("NetworkPolicy", await self._build_network_policy(resource)),
@@ -399,7 +411,7 @@ class Children:
             raise KubeRefused(f"the {child.kind} failed its dry run{effect}: {error}. Check {fields}") from error
         return plan_apply(child.wanted, child.live, dry_run=dry_run)
 
-    async def _write(self, resource: Resource, change: Change) -> JsonObject | None:
+    async def _write(self, resource: Resource, change: Change, turn: Turn) -> JsonObject | None:
         """Return the stored child; None after a deletion."""
         identity, manifest, live = resource.identity, change.manifest, change.live
         live_metadata = get_object(live or {}, "metadata")
@@ -407,7 +419,7 @@ class Children:
             await self._kube.delete_child(change.kind, identity.namespace, identity.name, uid=str(live_metadata["uid"]))
             return None
         if change.kind == "Deployment":
-            manifest = add_upgrade_labels(resource, manifest, live, now=self._now())
+            manifest = add_upgrade_labels(resource, manifest, live or {}, turn, now=self._now())
         if change.kind == "Deployment" and resource.spec.is_autoscaled:
             count = count_replicas(resource.spec, live)
             if live is None:
@@ -425,6 +437,10 @@ async def name_owner(kube: KubeClient, identity: Identity) -> str:
         KubeUnavailable, KubeRefused: the name of the cluster can't be read.
     """
     return constants.name_owner(await kube.get_cluster_name(), identity.namespace, identity.name)
+
+
+def _find_deployment(children: Sequence[Child]) -> Child:
+    return next(child for child in children if child.kind == "Deployment")
 
 
 def _describe_changes(changes: Sequence[tuple[Child, Change]] | Finding) -> list[str]:

@@ -24,6 +24,7 @@ from sharedlogkv_operator.core.topic.rescue import is_hold_requested
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.replicas import ReplicaObserver
 from sharedlogkv_operator.reconcile.schedule import SOON_SECONDS
+from sharedlogkv_operator.reconcile.upgrade import UpgradeGate
 
 
 class LastCopyStep:
@@ -34,6 +35,7 @@ class LastCopyStep:
         kube: KubeClient,
         observer: ReplicaObserver,
         replica_client: ReplicaClient,
+        upgrades: UpgradeGate,
         *,
         default_image: str,
         now: Callable[[], datetime],
@@ -42,6 +44,7 @@ class LastCopyStep:
         self._kube = kube
         self._observer = observer
         self._replica_client = replica_client
+        self._upgrades = upgrades
         self._default_image = default_image
         self._now = now
 
@@ -59,7 +62,11 @@ class LastCopyStep:
         return resource, outcome
 
     async def back_up(self, resource: Resource, outcome: Outcome) -> Outcome:
-        """Start one backup for each loss. The Job's name follows from the recorded loss, so no pass starts a second."""
+        """Start one backup for each loss. The Job's name follows from the recorded loss, so no pass starts a second.
+
+        The Job has the operator's image even before the store's upgrade, because an earlier release can't take this
+        backup. If that image has failed, the Job has the replicas' image.
+        """
         identity, binding, backup = resource.identity, outcome.binding, resource.spec.backup
         last_copy = resource.binding.last_copy if resource.binding else None
         if backup is None or binding is None or last_copy is None or last_copy.backup_job is not None:
@@ -72,6 +79,8 @@ class LastCopyStep:
             if cron_job is None or not is_owned(cron_job, identity):
                 return outcome  # `BackedUp` has the cause.
             if await self._kube.get_child("Job", identity.namespace, name, fresh=True) is None:
+                if await self._upgrades.find_halt(resource):
+                    resource = self._upgrades.keep_image(resource)
                 job = build_loss_job(resource, backup, cron_job, name=name, default_image=self._default_image)
                 await self._kube.apply_child(job)
         except (KubeRefused, KubeUnavailable) as error:

@@ -58,6 +58,7 @@ from sharedlogkv_operator.reconcile.saved_spec import keep_spec_whole
 from sharedlogkv_operator.reconcile.schedule import BUSY_SECONDS, Result, schedule
 from sharedlogkv_operator.reconcile.take_over import TakeOver
 from sharedlogkv_operator.reconcile.topic import TopicStep
+from sharedlogkv_operator.reconcile.upgrade import UpgradeGate
 
 
 class Reconciler:
@@ -90,7 +91,8 @@ class Reconciler:
         self._now = now
         self._access = AccessStep(kube, now=now)
         self._prefixes = config.allowed_topics
-        self._children = Children(kube, config=config, scaling_registry=scaling_registry, now=now)
+        self._upgrades = UpgradeGate(kube, config=config, now=now)
+        self._children = Children(kube, self._upgrades, config=config, scaling_registry=scaling_registry, now=now)
         self._observer = ReplicaObserver(kube, replica_client)
         self._memory = MemoryStep(self._observer, now=now)
         self._reporter = Reporter(
@@ -104,7 +106,7 @@ class Reconciler:
         self._migration = legacy.Migration(kube)
         self._restore = RestoreStep(kube, default_image=config.replica_image, now=now)
         self._last_copy = LastCopyStep(
-            kube, self._observer, replica_client, default_image=config.replica_image, now=now
+            kube, self._observer, replica_client, self._upgrades, default_image=config.replica_image, now=now
         )
         self._dry_run = DryRun(self._access, self._topic, self._children, self._observer, self._restore, now=now)
 
@@ -135,6 +137,7 @@ class Reconciler:
         raw = await self._kube.get_resource(namespace, name, fresh=fresh)
         if raw is None:
             self._observer.forget(namespace, name)
+            self._upgrades.forget(namespace, name)
             self._lost_revisions.forget(namespace, name)
             self._memory.forget(namespace, name)
             return Result(None)
@@ -179,7 +182,7 @@ class Reconciler:
         outcome = await self._children.reconcile(self._memory.resize(resource, outcome.replicas), outcome)
         outcome = access.clients.add_to(await self._observer.check(resource, outcome))
         outcome = await self._lost_revisions.reconcile(resource, outcome)
-        outcome = await self._restore.reconcile(resource, outcome)
+        outcome = await self._restore.reconcile(self._upgrades.keep_image(resource), outcome)
         outcome = await self._last_copy.back_up(resource, outcome)
         outcome = await self._last_copy.accept_damage(resource, outcome)
         outcome = advance_rescue(resource, outcome)
@@ -222,6 +225,7 @@ class Reconciler:
         if isinstance(resource, Resource):  # The CronJob runs whatever the pass has done, so its results always count.
             outcome, blocking_jobs = await observe_backups(self._kube, resource, outcome, now=self._now())
             outcome = self._memory.report(resource, outcome)
+        outcome = await self._upgrades.add_halt(resource, outcome)
         backups = outcome.backups or parse_backup_status(resource.status)
         conditions = await self._reporter.conclude(resource, outcome)
         await end_jobs(self._kube, resource.identity, blocking_jobs)

@@ -271,7 +271,7 @@ async def test_a_store_with_a_recorded_first_offset_follows_its_spec_although_th
     world = await upgrade_with_unreadable_first_offset(is_recorded=True)
     world.kube.change_spec("demo", "store", replicas=5)
     await world.reconcile()
-    assert (world.deployment["spec"]["replicas"], "image:2" in str(world.deployment)) == (5, True)
+    assert (world.deployment["spec"]["replicas"], "image:2" in str(world.deployment)) == (5, False)
 
 
 async def test_a_store_without_a_first_offset_waits_for_kafka_and_is_mended_by_its_spec():

@@ -14,7 +14,7 @@ from tests.support.operator.world import Manifest, World, failing, set_interfere
 pytestmark = pytest.mark.asyncio
 
 NAMES = ("first", "second", "store")
-PAUSE_SECONDS, TIMEOUT_SECONDS = 30, 900
+PAUSE_SECONDS = 30
 
 
 @pytest_asyncio.fixture
@@ -99,14 +99,6 @@ async def test_a_waiting_store_stays_ready_and_makes_no_request(world: World) ->
     assert (world.take_writes(), world.kube.fresh_reads) == ([], [])
 
 
-async def test_a_stuck_rollout_blocks_the_next_store_only_until_the_timeout(world: World) -> None:
-    await reconcile(world)
-    world.wait(TIMEOUT_SECONDS + PAUSE_SECONDS - 1)
-    assert await reconcile(world) == ["first"]
-    world.wait(1)
-    assert await reconcile(world) == ["first", "second"]
-
-
 async def test_a_refused_deployment_does_not_block_the_next_store(world: World) -> None:
     set_interference(world, failing("dry_run_child", KubeRefused("denied")))
     await world.reconcile()
@@ -127,7 +119,8 @@ async def test_without_pause_and_timeout_all_stores_roll_out_at_once(world: Worl
 
 async def test_a_change_of_the_spec_does_not_wait(world: World) -> None:
     world.kube.change_spec("demo", "store", podTemplate={"labels": {"team": "a"}})
-    assert await reconcile(world) == ["first", "store"]
+    assert await reconcile(world) == ["first"]
+    assert get_deployment(world, "store")["spec"]["template"]["metadata"]["labels"]["team"] == "a"
 
 
 async def test_an_earlier_change_outside_the_deployment_does_not_skip_the_wait(world: World) -> None:

@@ -1,10 +1,10 @@
-"""Recognize a rollout that an operator upgrade causes, and decide when the next such rollout may start.
+"""Tells an upgrade of a Deployment from a change of its store's spec, and records both in the Deployment's labels.
 
-A new replica reads its whole topic unless a peer of a suitable version sends it a snapshot. So a rollout of all stores
-at once could overload the brokers. The state is in labels of the Deployments, and survives a restart of the operator.
+The labels survive a restart of the operator. `core.upgrade` decides when a store is upgraded.
 """
 
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
+from enum import Enum, auto
 from typing import Final
 
 from sharedlogkv_operator.core import constants
@@ -12,7 +12,7 @@ from sharedlogkv_operator.core.children.kafka_settings import parse_applied_kafk
 from sharedlogkv_operator.core.children.manifests import Manifest, add_metadata, compute_digest
 from sharedlogkv_operator.core.children.scaling import count_replicas, read_replicas
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
-from sharedlogkv_operator.core.model.pods import read_template_variables, view_deployment
+from sharedlogkv_operator.core.model.pods import MEMORY_LABEL, read_template_variables
 from sharedlogkv_operator.core.model.resource import Resource
 
 GENERATION_LABEL: Final = f"{constants.GROUP}/applied-generation"
@@ -21,8 +21,26 @@ GENERATION_LABEL: Final = f"{constants.GROUP}/applied-generation"
 TEMPLATE_LABEL: Final = f"{constants.GROUP}/applied-template"
 """The digest of the pod template that the operator has built."""
 
+SETTINGS_LABEL: Final = f"{constants.GROUP}/applied-settings"
+"""The digest of the stored spec without `FIELDS_BESIDE_PODS`. It is the same in every release of the operator."""
+
+PINNED_LABEL: Final = f"{constants.GROUP}/applied-pinned-image"
+"""Present if the image is from `spec.image`."""
+
 STARTED_LABEL: Final = f"{constants.GROUP}/applied-upgrade-time"
 """The start of the latest upgrade, in Unix seconds."""
+
+PREVIOUS_IMAGE_LABEL: Final = f"{constants.GROUP}/applied-previous-image"
+"""The digest of the image's name before the latest upgrade. An image whose trial has not passed does not count."""
+
+TRIAL_LABEL: Final = f"{constants.GROUP}/applied-trial"
+"""Present from the store's turn until its trial has passed."""
+
+FIELDS_BESIDE_PODS: Final = frozenset(
+    {"replicas", "suspend", "autoscaling", "rollout", "disruptionBudget", "inheritedMetadata"}
+    | {"service", "networkPolicy", "access", "backup", "jobTemplate"}
+)
+"""The fields of the spec from which no part of the replicas' pod template is built."""
 
 URGENT_VARIABLES: Final = (
     constants.ENV_LOG,
@@ -36,64 +54,110 @@ They can change without a new generation, for example in the second step of a ch
 """
 
 
-def is_upgrade(resource: Resource, wanted: Manifest, live: JsonObject) -> bool:
-    """Return True if the pod template changes only because the operator or its default image is new."""
+class Turn(Enum):
+    """The part of the upgrade that a store takes in this pass."""
+
+    NOT_NEEDED = auto()  # the store has the operator's image and template
+    WAIT = auto()  # the store keeps its image
+    TRIAL = auto()  # the store is upgraded, and the other stores wait for the result
+    OUT_OF_TURN = auto()  # the store is upgraded, and no other store waits for it
+
+
+def needs_upgrade(resource: Resource, wanted: Manifest, live: JsonObject) -> bool:
+    """Return True if the manifest has a new default image, or a new template that the store has not asked for."""
+    if read_label(live, TEMPLATE_LABEL) is None or not has_other_template(wanted, live):
+        return False
+    has_new_default = resource.spec.image is None and read_image(wanted) != read_image(live)
+    return has_new_default or not has_new_pod_settings(resource, wanted, live)
+
+
+def is_only_upgrade(resource: Resource, wanted: Manifest, live: JsonObject) -> bool:
+    """Return True if a running Deployment changes only because the operator or its default image is new."""
     return (
-        has_current_generation(resource, live)
-        and constants.PAUSE_LABEL not in get_object(live, "metadata", "labels")  # the rollout of an accepted loss
-        and has_other_template(wanted, live)
+        needs_upgrade(resource, wanted, live)
+        and has_current_generation(resource, live)
+        and not has_new_pod_settings(resource, wanted, live)
         and 0 < count_replicas(resource.spec, live) == read_replicas(live)
-        and _read_urgent_settings(wanted) == _read_urgent_settings(live)
+    )
+
+
+def has_new_pod_settings(resource: Resource, wanted: Manifest, live: JsonObject) -> bool:
+    """Return True if the store itself may need new pods, with or without an upgrade."""
+    return (
+        not (has_current_generation(resource, live) or read_label(live, SETTINGS_LABEL) == _digest_settings(resource))
+        or read_label(live, MEMORY_LABEL) != read_label(wanted, MEMORY_LABEL)
+        or read_label(live, constants.PAUSE_LABEL) is not None  # the rollout of an accepted loss
+        or _read_urgent_settings(wanted) != _read_urgent_settings(live)
     )
 
 
 def has_other_template(wanted: Manifest, live: JsonObject) -> bool:
     """Return True if applying the manifest starts a rollout."""
-    return get_object(live, "metadata", "labels").get(TEMPLATE_LABEL) != _compute_template_digest(wanted)
+    return read_label(live, TEMPLATE_LABEL) != _digest_template(wanted)
 
 
 def has_current_generation(resource: Resource, deployment: JsonObject) -> bool:
     """Return True if the spec has not changed since the Deployment was applied."""
-    return get_object(deployment, "metadata", "labels").get(GENERATION_LABEL) == str(resource.identity.generation)
+    return read_label(deployment, GENERATION_LABEL) == str(resource.identity.generation)
 
 
-def add_upgrade_labels(resource: Resource, wanted: Manifest, live: JsonObject | None, *, now: datetime) -> Manifest:
-    """Return the Deployment's manifest with the labels that this module reads."""
-    labels = {GENERATION_LABEL: str(resource.identity.generation), TEMPLATE_LABEL: _compute_template_digest(wanted)}
-    if live is not None and (started := now if is_upgrade(resource, wanted, live) else read_start_time(live)):
-        labels[STARTED_LABEL] = str(int(started.timestamp()))
-    return add_metadata(wanted, "labels", labels)
+def keep_template(resource: Resource, wanted: Manifest, live: JsonObject) -> Manifest:
+    """Return the manifest of a waiting store. It has the live pod template, unless the store itself needs new pods."""
+    if has_new_pod_settings(resource, wanted, live) or not has_other_template(wanted, live):
+        return wanted
+    kept = {**wanted, "spec": {**get_object(wanted, "spec"), "template": get_object(live, "spec", "template")}}
+    return add_metadata(kept, "labels", {TEMPLATE_LABEL: read_label(live, TEMPLATE_LABEL)})
+
+
+def add_upgrade_labels(
+    resource: Resource, wanted: Manifest, live: JsonObject, turn: Turn, *, now: datetime
+) -> Manifest:
+    """Return the Deployment's manifest with the labels of this module. `live` is empty for a new Deployment."""
+    spec = resource.spec
+    labels = {
+        GENERATION_LABEL: str(resource.identity.generation),
+        TEMPLATE_LABEL: _digest_template(wanted),
+        SETTINGS_LABEL: _digest_settings(resource),
+        PINNED_LABEL: None if spec.image is None else "true",
+        **{name: read_label(live, name) for name in (STARTED_LABEL, PREVIOUS_IMAGE_LABEL, TRIAL_LABEL)},
+    }
+    if turn in (Turn.TRIAL, Turn.OUT_OF_TURN):
+        if labels[TRIAL_LABEL] is None:
+            labels[PREVIOUS_IMAGE_LABEL] = compute_digest(read_image(live))
+        labels |= {STARTED_LABEL: str(int(now.timestamp())), TRIAL_LABEL: "true" if turn is Turn.TRIAL else None}
+    elif spec.replicas == 0 or spec.image not in (None, read_image(live)):
+        labels[TRIAL_LABEL] = None  # The store no longer runs the pods that it has tried.
+    return add_metadata(wanted, "labels", {name: value for name, value in labels.items() if value is not None})
+
+
+def read_label(owner: JsonObject, name: str) -> str | None:
+    """Return a label of an object, or None."""
+    value = get_object(owner, "metadata", "labels").get(name)
+    return None if value is None else str(value)
+
+
+def read_image(deployment: JsonObject) -> str | None:
+    """Return the replicas' image in the pod template, or None if it has no replica container."""
+    containers = get_objects(deployment, "spec", "template", "spec", "containers")
+    return next((str(each.get("image")) for each in containers if each.get("name") == constants.CONTAINER), None)
 
 
 def read_start_time(deployment: JsonObject) -> datetime | None:
     """Return the start of the Deployment's latest upgrade, or None if it has had none."""
     try:
-        return datetime.fromtimestamp(int(str(get_object(deployment, "metadata", "labels")[STARTED_LABEL])), UTC)
-    except (KeyError, ValueError, OverflowError, OSError):
+        return datetime.fromtimestamp(int(read_label(deployment, STARTED_LABEL) or ""), UTC)
+    except (ValueError, OverflowError, OSError):
         return None
 
 
-def blocks_next_upgrade(deployment: JsonObject, *, now: datetime, pause_seconds: float, timeout_seconds: float) -> bool:
-    """Return True until the Deployment's upgrade has finished or timed out, and the pause has passed."""
-    started = read_start_time(deployment)
-    if started is None:
-        return False
-    deadline = started + timedelta(seconds=timeout_seconds)
-    ended = min(_read_finish_time(deployment) or deadline, deadline)
-    return started <= now < ended + timedelta(seconds=pause_seconds)
+def _digest_template(wanted: Manifest) -> str:
+    """A kept template keeps its digest, because the API server has added defaults to it."""
+    return read_label(wanted, TEMPLATE_LABEL) or compute_digest(get_object(wanted, "spec", "template"))
 
 
-def _read_finish_time(deployment: JsonObject) -> datetime | None:
-    progress = view_deployment(deployment)
-    if progress.is_observed and progress.updated == progress.replicas:
-        for condition in get_objects(deployment, "status", "conditions"):
-            if condition.get("reason") == "NewReplicaSetAvailable":
-                return datetime.fromisoformat(str(condition["lastUpdateTime"]))
-    return None
-
-
-def _compute_template_digest(deployment: Manifest) -> str:
-    return compute_digest(get_object(deployment, "spec", "template"))
+def _digest_settings(resource: Resource) -> str:
+    stored = get_object(resource.raw, "spec")
+    return compute_digest({name: value for name, value in stored.items() if name not in FIELDS_BESIDE_PODS})
 
 
 def _read_urgent_settings(deployment: JsonObject) -> object:

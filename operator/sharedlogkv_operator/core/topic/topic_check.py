@@ -13,7 +13,7 @@ from typing import Final
 
 from sharedlogkv_operator.core.children.diff import Child
 from sharedlogkv_operator.core.children.manifests import Manifest
-from sharedlogkv_operator.core.children.upgrade import has_other_template, is_upgrade
+from sharedlogkv_operator.core.children.upgrade import has_other_template, is_only_upgrade
 from sharedlogkv_operator.core.json_fields import JsonObject
 from sharedlogkv_operator.core.model.conditions import TOPIC_USABLE, Finding
 from sharedlogkv_operator.core.model.pods import view_deployment
@@ -41,8 +41,8 @@ class TopicCheck(Enum):
 class RolloutDecision(Enum):
     """The time at which an existing Deployment may change. The other children follow the spec in any case."""
 
-    NOW = auto()
-    IN_TURN = auto()  # an upgrade; until the store's turn, the pass reports `WAITING_FOR_TURN`
+    NOW = auto()  # a store that waits for an upgrade keeps its image in this change
+    IN_TURN = auto()  # only an upgrade; until the store's turn, the pass reports `WAITING_FOR_TURN`
     AFTER_CHECK = auto()  # the pass reports `ROLLOUT_HELD`
 
 
@@ -59,7 +59,7 @@ def decide_rollout(resource: Resource, deployment: Child, check: TopicCheck) -> 
     if wanted is None or live is None:
         return RolloutDecision.NOW
     is_unchecked = check is not TopicCheck.PASSED and not resource.spec.suspend
-    if is_upgrade(resource, wanted, live):
+    if is_only_upgrade(resource, wanted, live):
         return RolloutDecision.AFTER_CHECK if is_unchecked else RolloutDecision.IN_TURN
     is_held = is_unchecked and _endangers_ready_replicas(resource, wanted, live)
     return RolloutDecision.AFTER_CHECK if is_held else RolloutDecision.NOW
