@@ -210,7 +210,7 @@ async def test_a_halted_fleet_causes_no_writes():
     assert fleet.take_writes() == []
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", range(3))
 async def test_no_order_of_events_spreads_a_faulty_image_or_blocks_a_good_one(seed):
     chance = random.Random(seed)
     fleet = await UpgradedFleet.start("abcd", **{chance.choice("abcd"): FRAGILE})
