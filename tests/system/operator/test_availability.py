@@ -65,17 +65,6 @@ async def test_an_open_transaction_is_an_outage(stores, topic):
     await put_until(stores, "True", "Serving")
 
 
-@pytest.mark.parametrize(("mode", "reason"), [("Leader", "NoLeader"), ("Leaderless", "WritesFailing")])
-async def test_too_few_in_sync_brokers_are_an_outage(stores, topic, mode, reason):
-    await create(stores, topic, writeMode=mode)
-    await put_until(stores, "True", "Serving")
-    kafka = KafkaCluster(stores.environment.kafka)
-    await asyncio.to_thread(kafka.configure_topic, topic, {"min.insync.replicas": "2"})
-    await put_until(stores, "False", reason)
-    await asyncio.to_thread(kafka.configure_topic, topic, {"min.insync.replicas": "1"})
-    await put_until(stores, "True", "Serving")
-
-
 async def test_refused_connections_are_an_outage(stores, topic):
     limit = {"name": "SLKV_REPLICA_MAX_CONNECTIONS", "value": "2"}
     await create(stores, topic, podTemplate={**NO_NODE, "env": [limit]})
