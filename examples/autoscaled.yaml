@@ -18,6 +18,8 @@ spec:
     catchUpSeconds: 120
     # Every replica fetches every record. Add no replica if all of them together would fetch more than 50 MB per second.
     maxBrokerEgressBytesPerSecond: 50000000
+    # Before the store is full, the operator doubles the memory of `resources`, up to this limit. This works in any mode.
+    maxMemory: 4Gi
   # If reads make a replica fall behind the topic, it answers some of them with status 503. This begins at a quarter of
   # shedAtLagSeconds, here at 5 seconds.
   reads:

@@ -25,6 +25,9 @@ TEMPLATE = {
     "volumeMounts": [{"name": "scratch", "mountPath": "/scratch", "readOnly": False}],
     "securityContext": {"fsGroup": 7},
     "serviceAccountName": "mine",
+    "dnsPolicy": "None",
+    "dnsConfig": {"nameservers": ["10.0.0.1"], "searches": ["a.example"], "options": [{"name": "ndots", "value": "1"}]},
+    "hostAliases": [{"ip": "fd00::1", "hostnames": ["kafka.example"]}],
 }
 
 
@@ -47,6 +50,8 @@ async def test_a_pod_template_is_applied_once_and_can_be_removed(store: Store) -
     await store.change(podTemplate=TEMPLATE)
     await store.reconcile()
     assert [container["name"] for container in (await read_pod_spec(store))["containers"]] == ["replica", "proxy"]
+    pod = await read_pod_spec(store)
+    assert all(pod[name] == TEMPLATE[name] for name in ("dnsPolicy", "dnsConfig", "hostAliases"))
     assert await read_plan(store) == []
     await store.change(podTemplate=dict.fromkeys(TEMPLATE))
     await store.reconcile()
@@ -85,6 +90,29 @@ async def test_a_load_balancer_is_applied_once_and_can_become_a_cluster_ip(store
     await store.change(service=None)
     await store.reconcile()
     assert (await store.read("Service"))["spec"]["type"] == "ClusterIP"
+    assert await read_plan(store) == []
+
+
+@pytest.mark.parametrize("later_type", ["LoadBalancer", "ClusterIP"])
+async def test_the_network_settings_of_a_service_are_applied_once_and_can_be_removed(
+    store: Store, later_type: str
+) -> None:
+    settings = {
+        "externalTrafficPolicy": "Local",
+        "loadBalancerSourceRanges": ["10.0.0.0/8", "fd00::/8"],
+        "ipFamilyPolicy": "PreferDualStack",
+        "ipFamilies": ["IPv4"],
+    }
+    await store.create(service={"type": "LoadBalancer", **settings})
+    await store.reconcile()
+    service = (await store.read("Service"))["spec"]
+    assert {name: service[name] for name in settings} == settings
+    assert await read_plan(store) == []
+    await store.change(service={"type": later_type, **dict.fromkeys(settings)})
+    await store.reconcile()
+    service = (await store.read("Service"))["spec"]
+    traffic_policy = "Cluster" if later_type == "LoadBalancer" else None
+    assert [service.get(name) for name in settings] == [traffic_policy, None, "SingleStack", ["IPv4"]]
     assert await read_plan(store) == []
 
 

@@ -132,6 +132,7 @@ def test_a_clone_only_reads_its_source_and_restores_with_its_own_login(source, o
 @pytest.mark.parametrize("build", [build_backup_pod, build_restore_pod])
 def test_a_pod_runs_like_the_replicas_but_is_none_of_them(build):
     shared = {"imagePullSecrets": [{"name": "r"}], "nodeSelector": {"a": "b"}, "tolerations": [{"operator": "Exists"}]}
+    shared |= {"dnsPolicy": "None", "dnsConfig": {"nameservers": ["10.0.0.1"]}, "hostAliases": [{"ip": "10.0.0.2"}]}
     affinity = {"nodeAffinity": {"n": 1}, "podAntiAffinity": {"p": 1}}
     replicas = {**shared, "affinity": affinity, "labels": {"app": "db"}, "containers": [{"name": "sidecar"}]}
     jobs = {"labels": {"egress": "s3"}, "env": [{"name": "TMPDIR", "value": "/x"}], "resources": {"limits": {"cpu": 1}}}

@@ -127,3 +127,46 @@ async def test_a_replica_s_warning_leaves_the_store_ready(reason):
     )
     await world.reconcile()
     assert (world.condition("TopicReady").reason, world.condition("Ready").reason) == (reason, "Serving")
+
+
+def list_reasons(world):
+    return {*world.event_reasons, *(condition["reason"] for condition in world.status["conditions"])}
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+async def test_no_change_of_the_number_of_replicas_is_a_rollout(restarts):
+    world = await settled()
+    for change in ({"replicas": 2}, {"replicas": 5}, {"suspend": True}, {"suspend": False}):
+        world.kube.change_spec("demo", "store", **change)
+        for _ in range(2):
+            await world.reconcile()
+            assert "RollingOut" not in list_reasons(world), change
+            assert world.condition("Reconciling").status.value == "True"
+            if restarts:
+                world.restart_operator()
+        world.serve()
+
+
+@pytest.mark.parametrize(("count", "reason"), [(2, "Serving"), (4, "ReplicasNotReady")])
+async def test_a_step_of_the_autoscaler_is_no_rollout(count, reason):
+    world = await settled(spec={"autoscaling": {"mode": "BuiltIn"}})
+    await world.kube.scale_deployment(world.deployment, count)
+    await world.reconcile()
+    assert (world.condition("Ready").reason, "RollingOut" in list_reasons(world)) == (reason, False)
+
+
+@pytest.mark.parametrize("is_by_kubectl", [False, True])
+async def test_neither_scaling_nor_a_new_operator_hides_a_new_template(is_by_kubectl):
+    world = await settled()
+    if is_by_kubectl:
+        world.deployment["spec"]["template"]["metadata"]["annotations"] = {"kubectl.kubernetes.io/restartedAt": "now"}
+        world.deployment["metadata"]["generation"] += 1
+    else:
+        world.kube.change_spec("demo", "store", image="other")
+    for count in (3, 2):
+        world.kube.change_spec("demo", "store", replicas=count)
+        await world.reconcile()
+        assert world.condition("Ready").reason == "RollingOut"
+    world.restart_operator()
+    await world.reconcile()
+    assert world.condition("Ready").status.value == "False"

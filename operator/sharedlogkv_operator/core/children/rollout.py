@@ -61,7 +61,7 @@ def _describe_progress(replicas: Replicas) -> Finding | None:
     deployment, wanted, troubles = replicas.deployment, replicas.wanted, describe_troubles(replicas)
     updated, available = min(deployment.updated, wanted), min(deployment.available, wanted)
     if wanted == 0:
-        stopping = Finding(Reason.ROLLING_OUT, "the replicas are being stopped, because spec.suspend is true")
+        stopping = Finding(Reason.SCALING_DOWN, "the replicas are being stopped, because spec.suspend is true")
         return None if deployment.is_observed and deployment.replicas == 0 else stopping
     if replicas.awaited_mode is not None:
         message = (

@@ -78,7 +78,9 @@ def _find_need(memory: StoreMemory, least_bytes: int, bytes_per_second: float = 
     room = max(size / GROW_RATIO, min(size / EARLY_GROW_RATIO, _predict_size(memory, bytes_per_second)))
     for_data = _double_until(least_bytes, 2 * room)
     if memory.max_bytes is not None:
-        for_data = min(for_data, _round_up(memory.max_bytes + max(memory.max_bytes, OVERHEAD_BYTES)))
+        # Updates may exceed `maxBytes` by a tenth. A larger store is from before a lower `maxBytes`.
+        most = memory.max_bytes if size <= memory.max_bytes * 1.1 else _double_until(memory.max_bytes, size)
+        for_data = min(for_data, _round_up(most + max(most, OVERHEAD_BYTES)))
     return max(for_data, _double_until(least_bytes, max((pod.needed_bytes for pod in memory.pods), default=0)))
 
 

@@ -78,6 +78,7 @@ NORMAL_REASONS: Final = frozenset(
         Reason.UPGRADE_PENDING,
         Reason.TOPIC_BOUND,
         Reason.ROLLING_OUT,
+        Reason.SCALING_DOWN,
         Reason.SUSPENDED,
         Reason.PAUSED,
         Reason.PLANNING,
