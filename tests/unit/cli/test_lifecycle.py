@@ -45,7 +45,10 @@ class ScriptedCluster:
         self.report("Ready", "True", "Serving")
 
     def roll(self, letters):
+        """Only the pods after `c` have the present template."""
         self.pods = [build_pod(f"shop-{letter}") for letter in letters]
+        for letter, pod in zip(letters, self.pods, strict=True):
+            pod["metadata"] |= self.deployment["spec"]["template"]["metadata"] if letter > "c" else {}
         self.deployment["spec"]["replicas"] = len(letters)
         generation = self.deployment["metadata"]["generation"]
         self.deployment["status"] = {"observedGeneration": generation, "updatedReplicas": len(letters)}
@@ -134,6 +137,16 @@ def test_two_restarts_share_one_rollout_and_need_no_operator(cluster, capfd):
     output, notes = capfd.readouterr()
     assert output == "shop is restarted, and has 4 ready replicas\n" * 2
     assert notes.count("2 of 3 new pods ready, 1 old left") == 2
+
+
+def test_a_restart_that_joins_another_one_may_have_seen_its_first_pod(cluster):
+    cluster.roll("abcd")
+    assert cluster.run("restart", "restart", steps=[lambda: cluster.roll("def")]) == ["0", "0"]
+
+
+def test_an_undone_restart_fails(cluster):
+    (result,) = cluster.run("restart", steps=[lambda: cluster.deployment["spec"]["template"].update(metadata={})])
+    assert result.startswith("4 the store shop was not restarted")
 
 
 def test_a_restart_fails_with_its_own_stall_and_not_with_an_earlier_one(cluster):

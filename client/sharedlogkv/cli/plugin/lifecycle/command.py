@@ -115,11 +115,11 @@ async def _await_result(operation: Operation, read: ReadState, *, wait_seconds: 
         except CommandFailed as error:
             if error.status is not ExitStatus.UNAVAILABLE:
                 raise
-            progress: Pending | Done = Pending(str(error))
+            progress = Pending(str(error))
         else:
-            progress = operation.judge(state)
-        if isinstance(progress, Done):
-            return state, progress
+            if isinstance(verdict := operation.judge(state), Done):
+                return state, verdict
+            progress = verdict
         if not progress.awaits_operator:
             answered = now()
         if now() - start >= wait_seconds or now() - answered >= OPERATOR_SECONDS:

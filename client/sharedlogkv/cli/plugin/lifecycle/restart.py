@@ -16,12 +16,11 @@ ANNOTATION: Final = "kubectl.kubernetes.io/restartedAt"
 
 
 class Restart:
-    """Replaces the pods of `before`. See `Operation`."""
+    """Replaces all pods that are older than the command. See `Operation`."""
 
     def __init__(self, before: StoreState, *, now: datetime) -> None:
         self._before = before
         self._now = now
-        self._old_pods = {pod["metadata"]["name"] for pod in before.pods}
         self._is_needless = before.is_suspended and not before.pods
 
     def plan(self, state: StoreState) -> Patch | None:
@@ -44,9 +43,11 @@ class Restart:
         if self._is_needless:
             return Done(f"{state.name} is suspended, and has no pod to restart")
         _require_free_rollout(state)
-        status = state.deployment.get("status", {})
-        old = [pod for pod in state.pods if pod["metadata"]["name"] in self._old_pods]
-        ready = len(set(state.ready_pods) - self._old_pods)
+        if (latest := _read_annotation(state)) == _read_annotation(self._before):
+            raise state.build_refusal(f"was not restarted: `kubectl rollout undo` or its spec has reset {ANNOTATION}")
+        status, pods = state.deployment.get("status", {}), [pod["metadata"] for pod in state.pods]
+        old = {pod["name"] for pod in pods if pod.get("annotations", {}).get(ANNOTATION) != latest}
+        ready = len(set(state.ready_pods) - old)
         if status.get("observedGeneration") == state.deployment["metadata"]["generation"]:
             if not old and 0 < state.wanted == ready == len(state.pods) == status.get("updatedReplicas"):
                 return Done(f"{state.name} is restarted, and has {format_count(ready, 'ready replica')}")
