@@ -51,7 +51,7 @@ class UpgradeGate:
         self._kube = kube
         self._image = config.replica_image
         self._pace = Pace(
-            pause=timedelta(seconds=config.upgrade_pause_seconds),
+            soak=timedelta(seconds=config.upgrade_pause_seconds),
             timeout=timedelta(seconds=config.upgrade_timeout_seconds),
         )
         self._now = now
@@ -62,13 +62,15 @@ class UpgradeGate:
         self._first_listed_at: datetime | None = None
 
     async def observe(self, resource: Resource) -> None:
-        """Read the store at the start of a pass. A passed trial is ended, so that later problems halt nothing.
+        """Read the store at the start of a pass. A finished trial is removed, so that later problems halt nothing.
 
         Raises:
             KubeUnavailable, KubeRefused: a request failed.
         """
         view = await self._read(resource)
-        if view is not None and view.trial.state is TrialState.PASSED:
+        state = TrialState.NONE if view is None else view.trial.state
+        # Without a timeout, an unfinished rollout is inconclusive at once. Its label lets a correction find it.
+        if state is TrialState.PASSED or (state is TrialState.INCONCLUSIVE and self._pace.timeout):
             patch = {"metadata": {"labels": {TRIAL_LABEL: None}}}
             await self._kube.merge_patch("Deployment", resource.identity.namespace, resource.identity.name, patch)
 
@@ -87,9 +89,11 @@ class UpgradeGate:
             async with self._lock:
                 self._listed_at = None  # No turn may rest on old views.
                 permit = await self._decide(resource, deployment, is_able=is_able)
+                if permit.turn is not Turn.WAIT:
+                    self._needs[key] = Need.UNABLE  # If the write fails, no store waits for this one.
                 yield permit
                 await self._read(resource)
-                if permit.turn is not Turn.WAIT and not await self._still_needs_upgrade(resource, deployment):
+                if not await self._still_needs_upgrade(resource, deployment):
                     self._needs[key] = Need.NONE
         else:
             yield permit
@@ -153,7 +157,7 @@ class UpgradeGate:
         return Permit(turn, view.image)
 
     async def _still_needs_upgrade(self, resource: Resource, deployment: Child) -> bool:
-        """Return True if a conflict has prevented the write."""
+        """Return True if the Deployment was not upgraded, for example because of a conflict."""
         live = await self._kube.get_child("Deployment", resource.identity.namespace, resource.identity.name)
         return needs_upgrade(resource, deployment.wanted or {}, live or {})
 

@@ -1,11 +1,19 @@
-"""A new image or template proves itself on one store, and a failure reaches no other store."""
+"""A new image or template proves itself on one store, and a failure reaches no other store.
+
+The name of each store is one letter, so "ab" stands for two stores.
+"""
 
 import copy
 import random
 
 import pytest
 
+from sharedlogkv_operator.clients.replicas import ReplicaStatus
 from sharedlogkv_operator.core.children import manifests
+from sharedlogkv_operator.core.errors import KubeRefused
+from tests.support.operator.fakes import never
+from tests.support.operator.objects import build_autoscaling
+from tests.support.operator.world import failing, set_interference
 from tests.unit.operator.upgraded_fleet import FRAGILE, UpgradedFleet
 
 pytestmark = pytest.mark.asyncio
@@ -15,7 +23,7 @@ LABELS = {"podTemplate": {"labels": {"team": "x"}}}
 
 async def halt(**specs):
     fleet = await UpgradedFleet.start(**specs)
-    assert await fleet.upgrade("typo", 2) == "a"
+    assert await fleet.upgrade("typo", rounds=2) == "a"
     return fleet
 
 
@@ -31,7 +39,7 @@ async def halt(**specs):
 async def test_a_failed_image_reaches_one_store_and_a_rollback_ends_the_halt(tag, cause, rounds):
     fleet = await UpgradedFleet.start()
     before = copy.deepcopy(fleet.kube.children)
-    await fleet.upgrade(tag, rounds)
+    await fleet.upgrade(tag, rounds=rounds)
     assert fleet.halted() == "abc"
     assert "store demo/a" in fleet.conditions("c")["UpgradeHalted"].message
     assert cause in fleet.conditions("c")["UpgradeHalted"].message
@@ -52,18 +60,18 @@ async def test_a_failed_template_reaches_no_other_store_even_if_it_is_scaled(mon
     fleet.fates = dict.fromkeys("abc", "crash")
     with monkeypatch.context() as patch:
         patch.setattr(manifests, "TERMINATION_GRACE_SECONDS", 7777777)
-        await fleet.upgrade("1", 2)
+        await fleet.upgrade("1", rounds=2)
         fleet.change("b", replicas=4)
         await fleet.run(3)
         assert (fleet.reached("7777777"), fleet.halted(), fleet.deployed("b")["replicas"]) == ("a", "abc", 4)
-    await fleet.upgrade("1", 2)
+    await fleet.upgrade("1", rounds=2)
     assert (fleet.reached("7777777"), fleet.halted()) == ("", "")
 
 
 async def test_pods_that_crash_after_they_were_ready_do_not_pass():
     fleet = await UpgradedFleet.start()
     fleet.restarting = {"a"}
-    await fleet.upgrade("2", 0)
+    await fleet.upgrade("2", rounds=0)
     assert await fleet.run(5, seconds=20) == "a"
 
 
@@ -110,14 +118,14 @@ async def test_the_upgrade_continues_once_the_missing_image_is_pushed():
 
 async def test_a_second_faulty_image_goes_to_the_same_store():
     fleet = await halt()
-    await fleet.upgrade("crash", 0)
+    await fleet.upgrade("crash", rounds=0)
     assert await fleet.run(3, names="cba") == "a"
 
 
 async def test_a_later_failure_halts_too_until_that_store_is_ignored():
     fleet = await UpgradedFleet.start()
     fleet.fates["b"] = "crash"
-    assert (await fleet.upgrade("2", 5), fleet.halted()) == ("ab", "bc")
+    assert (await fleet.upgrade("2", rounds=5), fleet.halted()) == ("ab", "bc")
     fleet.label("b", "ignore")
     assert (await fleet.run(), fleet.halted()) == ("abc", "")
 
@@ -139,7 +147,7 @@ async def test_all_labelled_canaries_go_first():
 async def test_the_first_store_is_neither_excluded_nor_fragile():
     fleet = await UpgradedFleet.start(b=FRAGILE)
     fleet.label("a", "false")
-    assert await fleet.upgrade("typo", 3) == "c"
+    assert await fleet.upgrade("typo", rounds=3) == "c"
 
 
 @pytest.mark.parametrize("state", ["suspended", "pinned", "paused", "invalid", "dead"])
@@ -153,22 +161,22 @@ async def test_a_canary_that_cannot_try_the_image_blocks_nobody(state):
     else:
         changes = {"suspended": {"suspend": True}, "pinned": {"image": "image:1"}, "invalid": {"writeMode": "Other"}}
         fleet.change("c", **changes[state])
-    await fleet.upgrade("2", 0)
+    await fleet.upgrade("2", rounds=0)
     assert "ab" in await fleet.run(4, seconds=30)
     assert fleet.halted() == ""
 
 
-@pytest.mark.parametrize("fate", ["no node", "no quota", "no secret"])
+@pytest.mark.parametrize("fate", ["no node", "no quota", "no secret", "no volume", "no sidecar"])
 async def test_a_store_that_cannot_start_any_pod_delays_the_others_only_until_the_timeout(fate):
-    fleet = await UpgradedFleet.start()
+    fleet = await UpgradedFleet.start(a={"podTemplate": {"volumes": [{"name": "own", "emptyDir": {}}]}})
     fleet.fates["a"] = fate
-    assert await fleet.upgrade("2", 2) == "a"
+    assert await fleet.upgrade("2", rounds=2) == "a"
     assert (await fleet.run(2), fleet.halted()) == ("abc", "")
 
 
 async def test_a_store_that_breaks_after_its_trial_blocks_nobody():
     fleet = await UpgradedFleet.start()
-    assert await fleet.upgrade("2", 2) == "ab"
+    assert await fleet.upgrade("2", rounds=2) == "ab"
     fleet.lose_pods("a", "crash")
     assert (await fleet.run(), fleet.halted()) == ("abc", "")
 
@@ -176,19 +184,19 @@ async def test_a_store_that_breaks_after_its_trial_blocks_nobody():
 async def test_a_store_that_is_broken_for_its_own_reasons_gets_no_untried_image():
     fleet = await UpgradedFleet.start("ab")
     fleet.lose_pods("a", "no node")
-    assert await fleet.upgrade("hang", 4) == "b"
+    assert await fleet.upgrade("hang", rounds=4) == "b"
 
 
 @pytest.mark.parametrize("correction", ["1", "3"])
 async def test_a_correction_reaches_all_stores_that_the_upgrade_broke_at_once(correction):
     fleet = await UpgradedFleet.start(a=FRAGILE, b=FRAGILE)
-    assert await fleet.upgrade("typo", 2, upgrade_pause_seconds=0, upgrade_timeout_seconds=0) == "abc"
+    assert await fleet.upgrade("typo", rounds=2, upgrade_pause_seconds=0, upgrade_timeout_seconds=0) == "abc"
     assert await fleet.upgrade(correction, upgrade_pause_seconds=30, upgrade_timeout_seconds=900) == "abc"
 
 
 async def test_a_rollback_reaches_stores_that_broke_after_their_trials_at_once():
     fleet = await UpgradedFleet.start("abcd")
-    await fleet.upgrade("2", 5)
+    await fleet.upgrade("2", rounds=5)
     fleet.lose_pods("c", "crash")
     fleet.lose_pods("d", "crash")
     assert await fleet.upgrade("1") == "acd"
@@ -198,8 +206,60 @@ async def test_a_correction_reaches_stores_that_have_never_served_at_once():
     fleet = await UpgradedFleet.start("")
     for name in "abc":
         fleet.add(name)
-    await fleet.upgrade("typo", 2)
+    await fleet.upgrade("typo", rounds=2)
     assert await fleet.upgrade("1") == "abc"
+
+
+async def test_a_replaced_pod_of_the_old_template_proves_nothing():
+    fleet = await UpgradedFleet.start("ab")
+    old = copy.deepcopy(fleet.kube.pods[0])
+    await fleet.upgrade("hang")
+    owners = [{"kind": "ReplicaSet", "name": "a-0"}]
+    old["metadata"] |= {"name": "a-0-old", "creationTimestamp": fleet.now.isoformat(), "ownerReferences": owners}
+    fleet.kube.pods.append(old)
+    assert (await fleet.run(3), fleet.halted()) == ("a", "ab")
+
+
+async def test_a_new_store_gets_the_previous_image_of_the_only_store():
+    fleet = await halt(names="a")
+    fleet.add("b")
+    assert (await fleet.run(2), fleet.reached("image:1")) == ("a", "b")
+
+
+async def test_suspended_and_broken_stores_try_nothing_while_the_healthy_store_is_paused():
+    fleet = await UpgradedFleet.start(b={"suspend": True})
+    fleet.kube.resources["demo", "a"]["metadata"]["annotations"]["sharedlog.dev/plan"] = "true"
+    fleet.lose_pods("c", "crash")
+    assert await fleet.upgrade("2", rounds=3) == ""
+
+
+async def test_a_failed_store_that_cannot_take_the_correction_blocks_nobody():
+    fleet = await halt(names="ab")
+    await fleet.upgrade("2", rounds=0)
+    set_interference(fleet, failing("dry_run_child", KubeRefused("denied")))
+    await fleet.run(names="a")
+    set_interference(fleet, never)
+    assert await fleet.run(names="b") == "b"
+
+
+async def test_an_inconclusive_trial_does_not_count_in_the_next_upgrade():
+    fleet = await UpgradedFleet.start("ab")
+    fleet.fates["a"] = "no node"
+    await fleet.upgrade("2", rounds=4)
+    fleet.lose_pods("a", "crash")
+    assert (await fleet.upgrade("3", rounds=3), fleet.halted()) == ("ab", "")
+
+
+async def test_memory_grows_in_a_waiting_store():
+    memory = {
+        "resources": {"limits": {"memory": "256Mi"}},
+        "autoscaling": build_autoscaling(mode="None", maxMemory="1Gi"),
+    }
+    fleet = await halt(names="ab", b=memory)
+    fleet.kube.pods[-1]["status"]["podIP"] = "10.0.0.1"
+    fleet.replicas.statuses["10.0.0.1"] = ReplicaStatus(True, "Serving", "", 0.0, size_ratio=0.9)
+    assert await fleet.run() == "a"
+    assert fleet.reached("512Mi") == "b"
 
 
 async def test_a_halted_fleet_causes_no_writes():
@@ -214,7 +274,7 @@ async def test_a_halted_fleet_causes_no_writes():
 async def test_no_order_of_events_spreads_a_faulty_image_or_blocks_a_good_one(seed):
     chance = random.Random(seed)
     fleet = await UpgradedFleet.start("abcd", **{chance.choice("abcd"): FRAGILE})
-    await fleet.upgrade(chance.choice(["typo", "crash", "hang"]), 0)
+    await fleet.upgrade(chance.choice(["typo", "crash", "hang"]), rounds=0)
     touched = set()
     for step in range(30):
         name = chance.choice(fleet.names)
@@ -233,5 +293,5 @@ async def test_no_order_of_events_spreads_a_faulty_image_or_blocks_a_good_one(se
                 fleet.add("e")
         touched |= set(await fleet.run(names=[name], seconds=chance.choice([0, 1, 40, 1000])))
         assert len(touched) <= 1, step
-    assert await fleet.upgrade("2", 7) == "".join(fleet.names)
+    assert await fleet.upgrade("2", rounds=7) == "".join(fleet.names)
     assert fleet.halted() == ""

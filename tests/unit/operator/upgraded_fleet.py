@@ -18,8 +18,10 @@ def waiting(reason, message=""):
 POD_STATES = {
     "typo": waiting("ImagePullBackOff"),
     "crash": waiting("CrashLoopBackOff"),
-    "hang": {"containerStatuses": [{"state": {"running": {}}}]},
+    "hang": {"podIP": "10.0.0.9", "containerStatuses": [{"state": {"running": {}}}]},
     "no node": {"conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}]},
+    "no volume": waiting("ContainerCreating"),
+    "no sidecar": {"containerStatuses": [{"name": "proxy", "state": {"waiting": {"reason": "ErrImagePull"}}}]},
     "no secret": waiting("CreateContainerConfigError", 'secret "x" not found'),
 }
 REFUSALS = {"no quota": "pods is forbidden: exceeded quota: memory", "unsigned": "admission webhook denied the request"}
@@ -79,7 +81,7 @@ class UpgradedFleet(World):
     def halted(self):
         return "".join(name for name in self.names if "UpgradeHalted" in self.conditions(name))
 
-    async def upgrade(self, tag, rounds=1, **settings):
+    async def upgrade(self, tag, *, rounds=1, **settings):
         self.restart_operator(replica_image=f"image:{tag}", **settings)
         return await self.run(rounds)
 

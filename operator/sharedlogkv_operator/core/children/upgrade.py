@@ -22,7 +22,7 @@ TEMPLATE_LABEL: Final = f"{constants.GROUP}/applied-template"
 """The digest of the pod template that the operator has built."""
 
 SETTINGS_LABEL: Final = f"{constants.GROUP}/applied-settings"
-"""The digest of the stored spec without `FIELDS_BESIDE_PODS`. It is the same in every release of the operator."""
+"""The digest of the stored spec without `NON_POD_FIELDS`. It is the same in every release of the operator."""
 
 PINNED_LABEL: Final = f"{constants.GROUP}/applied-pinned-image"
 """Present if the image is from `spec.image`."""
@@ -30,13 +30,13 @@ PINNED_LABEL: Final = f"{constants.GROUP}/applied-pinned-image"
 STARTED_LABEL: Final = f"{constants.GROUP}/applied-upgrade-time"
 """The start of the latest upgrade, in Unix seconds."""
 
-PREVIOUS_IMAGE_LABEL: Final = f"{constants.GROUP}/applied-previous-image"
-"""The digest of the image's name before the latest upgrade. An image whose trial has not passed does not count."""
-
 TRIAL_LABEL: Final = f"{constants.GROUP}/applied-trial"
-"""Present from the store's turn until its trial has passed."""
+"""Present from the store's turn for as long as its trial runs or fails."""
 
-FIELDS_BESIDE_PODS: Final = frozenset(
+PREVIOUS_IMAGE_ANNOTATION: Final = f"{constants.GROUP}/applied-previous-image"
+"""The default image before the latest upgrade. An image that was replaced during its trial does not count."""
+
+NON_POD_FIELDS: Final = frozenset(
     {"replicas", "suspend", "autoscaling", "rollout", "disruptionBudget", "inheritedMetadata"}
     | {"service", "networkPolicy", "access", "backup", "jobTemplate"}
 )
@@ -119,14 +119,17 @@ def add_upgrade_labels(
         TEMPLATE_LABEL: _digest_template(wanted),
         SETTINGS_LABEL: _digest_settings(resource),
         PINNED_LABEL: None if spec.image is None else "true",
-        **{name: read_label(live, name) for name in (STARTED_LABEL, PREVIOUS_IMAGE_LABEL, TRIAL_LABEL)},
+        **{name: read_label(live, name) for name in (STARTED_LABEL, TRIAL_LABEL)},
     }
+    previous_image = read_previous_image(live)
     if turn in (Turn.TRIAL, Turn.OUT_OF_TURN):
         if labels[TRIAL_LABEL] is None:
-            labels[PREVIOUS_IMAGE_LABEL] = compute_digest(read_image(live))
+            previous_image = None if read_label(live, PINNED_LABEL) else read_image(live)
         labels |= {STARTED_LABEL: str(int(now.timestamp())), TRIAL_LABEL: "true" if turn is Turn.TRIAL else None}
     elif spec.replicas == 0 or spec.image not in (None, read_image(live)):
         labels[TRIAL_LABEL] = None  # The store no longer runs the pods that it has tried.
+    if previous_image is not None:
+        wanted = add_metadata(wanted, "annotations", {PREVIOUS_IMAGE_ANNOTATION: previous_image})
     return add_metadata(wanted, "labels", {name: value for name, value in labels.items() if value is not None})
 
 
@@ -140,6 +143,12 @@ def read_image(deployment: JsonObject) -> str | None:
     """Return the replicas' image in the pod template, or None if it has no replica container."""
     containers = get_objects(deployment, "spec", "template", "spec", "containers")
     return next((str(each.get("image")) for each in containers if each.get("name") == constants.CONTAINER), None)
+
+
+def read_previous_image(deployment: JsonObject) -> str | None:
+    """Return the value of `PREVIOUS_IMAGE_ANNOTATION`, or None."""
+    value = get_object(deployment, "metadata", "annotations").get(PREVIOUS_IMAGE_ANNOTATION)
+    return None if value is None else str(value)
 
 
 def read_start_time(deployment: JsonObject) -> datetime | None:
@@ -157,7 +166,7 @@ def _digest_template(wanted: Manifest) -> str:
 
 def _digest_settings(resource: Resource) -> str:
     stored = get_object(resource.raw, "spec")
-    return compute_digest({name: value for name, value in stored.items() if name not in FIELDS_BESIDE_PODS})
+    return compute_digest({name: value for name, value in stored.items() if name not in NON_POD_FIELDS})
 
 
 def _read_urgent_settings(deployment: JsonObject) -> object:

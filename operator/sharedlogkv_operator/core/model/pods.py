@@ -94,6 +94,7 @@ class PodView:
         has_restarted: a container of the pod has ended before.
         memory_limit: the replica's limit, which may come from a LimitRange; None if it has none.
         launch_seconds: the time from the pod's creation until the replica's container ran; 0 after a restart.
+        is_sidecar_failing: another container has a problem, and the replica's container has none.
         node: name of the pod's node; empty until it is scheduled.
         zone: the zone in the pod's labels, which Kubernetes sets from 1.35 on; otherwise empty.
         ready_since: the time since which the pod is ready; None if it is not ready.
@@ -115,6 +116,7 @@ class PodView:
     has_restarted: bool = False
     memory_limit: str | None = None
     launch_seconds: float = 0.0
+    is_sidecar_failing: bool = False
     node: str = ""
     zone: str = ""
     ready_since: datetime | None = None
@@ -238,6 +240,7 @@ def _view_pod(pod: JsonObject) -> PodView:
         has_restarted=any(container.get("restartCount") for container in containers),
         memory_limit=_read_memory_limit(pod),
         launch_seconds=_measure_launch(replica, created),
+        is_sidecar_failing=_is_sidecar_failing(containers),
         node=str(get_object(pod, "spec").get("nodeName", "")),
         zone=str(get_object(metadata, "labels").get("topology.kubernetes.io/zone", "")),
         ready_since=_parse_time(ready.get("lastTransitionTime")) if is_ready else None,
@@ -280,6 +283,11 @@ def _describe_problem(conditions: Mapping[str, JsonObject], containers: Sequence
         if ended.get("exitCode"):  # init containers end with status 0
             return f"container {container.get('name')} ended with {_describe_exit(ended)}"
     return ""
+
+
+def _is_sidecar_failing(containers: Sequence[JsonObject]) -> bool:
+    failing = {each.get("name", constants.CONTAINER) for each in containers if _describe_problem({}, [each])}
+    return bool(failing) and constants.CONTAINER not in failing
 
 
 def _describe_exit(terminated: JsonObject) -> str:

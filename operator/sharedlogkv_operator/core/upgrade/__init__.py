@@ -3,7 +3,7 @@
 | module | job |
 |---|---|
 | `core.children.upgrade` | tells an upgrade from a change of the spec, and keeps the state in the Deployment's labels |
-| `core.upgrade.trial` | judges the *trial* of one store: the rollout in its turn, and the pause after it |
+| `core.upgrade.trial` | judges the *trial* of one store: the rollout in its turn, and the soak time after it |
 | `core.upgrade.store_view` | sums up one store for the decisions about all stores |
 | `core.upgrade.fleet` | decides which store is next, and whether the upgrade is halted |
 | `reconcile.upgrade` | reads the stores, and lets one pass at a time decide |

@@ -2,13 +2,14 @@
 
 | situation | turn |
 |---|---|
-| Its trial of an earlier upgrade has not passed, so this upgrade is the correction. | `TRIAL` |
+| Its trial of an earlier upgrade still runs or fails, so this upgrade is the correction. | `TRIAL` |
 | It is not healthy, and the upgrade is a rollback to its previous image. | `OUT_OF_TURN` |
 | The upgrade is *halted*: a trial has failed. | `WAIT` |
 | It is broken, and its image works in no store. | `OUT_OF_TURN` |
-| The upgrade is *proven*, and the store is broken or suspended, or gets new pods anyway. | `OUT_OF_TURN` |
+| It is broken or suspended. | `WAIT` until the upgrade is *proven*, then `OUT_OF_TURN` |
+| It gets new pods anyway, and the upgrade is proven. | `OUT_OF_TURN` |
 | A trial runs, or a store of an earlier `Rank` waits. | `WAIT` |
-| It is suspended, or it is degraded and the upgrade is proven. | `OUT_OF_TURN` |
+| It is degraded, and the upgrade is proven. | `OUT_OF_TURN` |
 | Otherwise. | `TRIAL` |
 
 An upgrade is proven once a healthy store runs it, and the labelled canaries have had their trials.
@@ -21,7 +22,6 @@ from enum import Enum, IntEnum, auto
 from functools import cached_property
 
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.children.manifests import compute_digest
 from sharedlogkv_operator.core.children.upgrade import Turn
 from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.reasons import Reason
@@ -35,7 +35,7 @@ class Need(Enum):
     UNKNOWN = auto()  # the operator has just started
     NONE = auto()
     WAITING = auto()
-    UNABLE = auto()  # it needs the upgrade, but could not take a turn: it is paused, or lacks Kafka
+    UNABLE = auto()  # it needs the upgrade, but is paused, lacks Kafka, or is refused
 
 
 class Rank(IntEnum):
@@ -43,8 +43,9 @@ class Rank(IntEnum):
 
     CANARY = auto()
     ORDINARY = auto()
+    PINNED = auto()  # it can try only the template
     FRAGILE = auto()
-    NO_CANARY = auto()
+    NOT_FIRST = auto()
     DEGRADED = auto()
     NOT_SERVING = auto()
 
@@ -59,27 +60,32 @@ class Fleet:
 
     def choose_turn(self, store: StoreView, *, gets_new_pods: bool) -> Turn:
         """Return the turn of a store that needs the upgrade. `gets_new_pods`: its own settings have changed too."""
-        if store.trial.is_blocking:
-            return Turn.OUT_OF_TURN if store.health is Health.SUSPENDED else Turn.TRIAL
+        if store.trial.is_blocking and store.health is not Health.SUSPENDED:
+            return Turn.TRIAL
         if store.health is not Health.HEALTHY and self._is_rollback(store):
             return Turn.OUT_OF_TURN
         if self.halt is not None:
             return Turn.WAIT
-        rank = max(_rank(store), Rank.DEGRADED) if gets_new_pods else _rank(store)
-        if self._is_broken_by_image(store) or (self.is_proven and (gets_new_pods or rank is Rank.NOT_SERVING)):
+        if store.health in (Health.BROKEN, Health.SUSPENDED):
+            return Turn.OUT_OF_TURN if self.is_proven or self._is_broken_by_image(store) else Turn.WAIT
+        if gets_new_pods and self.is_proven:
             return Turn.OUT_OF_TURN
+        rank = Rank.DEGRADED if gets_new_pods else _rank(store)  # Its own change could make the trial fail.
         if any(self._is_ahead(other, of=rank) for other in self.stores if other.key != store.key):
             return Turn.WAIT
-        proves_nothing = store.health is Health.SUSPENDED or (self.is_proven and rank is Rank.DEGRADED)
-        return Turn.OUT_OF_TURN if proves_nothing else Turn.TRIAL
+        return Turn.OUT_OF_TURN if rank is Rank.DEGRADED and self.is_proven else Turn.TRIAL
 
     def choose_working_image(self) -> str | None:
-        """Return the image of most healthy stores that wait. Return None if the default image is as safe."""
+        """Return the image that most stores had before the upgrade.
+
+        Return None if the upgrade is proven and not halted, or if no such image is known to work.
+        """
         if self.is_proven and self.halt is None:
             return None
-        images = Counter(
-            each.image for each in self.stores if self._is_waiting(each) and _runs_well(each) and not each.pinned_image
-        )
+        stores = [each for each in self.stores if each.pinned_image is None]
+        waiting = [each.image for each in stores if self._is_waiting(each) and _runs_well(each)]
+        on_trial = [each.previous_image for each in stores if each.previous_image and each.trial.is_blocking]
+        images = Counter([*waiting, *on_trial])
         return max(sorted(images), key=images.__getitem__, default=None)
 
     @cached_property
@@ -103,18 +109,18 @@ class Fleet:
 
         So the halt lasts while a crashed pod starts again, and after the failed store is deleted, suspended or pinned.
         """
-        opening = _open_message(self.image)
-        ignored = tuple(f"{opening}{each.key}:" for each in self.stores if each.canary is Canary.IGNORED)
-        messages = [each.halt_message for each in self.stores if each.halt_message.startswith(opening)]
+        prefix = _build_message_prefix(self.image)
+        ignored = tuple(f"{prefix}{each.key}:" for each in self.stores if each.canary is Canary.IGNORED)
+        messages = [each.halt_message for each in self.stores if each.halt_message.startswith(prefix)]
         message = min((each for each in messages if not each.startswith(ignored)), default=None)
         return None if message is None else Finding(Reason.UPGRADE_FAILED, message)
 
     def _describe_failure(self, store: StoreView) -> str:
         return (
-            f"{_open_message(store.pinned_image or self.image)}{store.key}: {store.trial.cause}. No other store is "
+            f"{_build_message_prefix(store.pinned_image or self.image)}{store.key}: {store.trial.cause}. No other store is "
             f"upgraded. Roll the operator back, or correct the image. If that store alone is at fault, label it "
-            f"{constants.CANARY_LABEL}={Canary.IGNORED.value}. If it is gone, prove the image in another "
-            f"store's spec.image"
+            f"{constants.CANARY_LABEL}={Canary.IGNORED.value}. If it no longer tries the image, set "
+            f"spec.image of another store to this image: the upgrade resumes when that store is healthy"
         )
 
     @cached_property
@@ -127,19 +133,17 @@ class Fleet:
 
     def _is_rollback(self, store: StoreView) -> bool:
         is_changing = store.pinned_image is None and store.image != self.image
-        return is_changing and store.previous_image_digest == compute_digest(self.image)
+        return is_changing and store.previous_image == self.image
 
     def _is_broken_by_image(self, store: StoreView) -> bool:
-        """Return True if no store serves with the image of this broken store, or did so until its present trial."""
-        if store.health is not Health.BROKEN or store.pinned_image is not None or store.image == self.image:
-            return False
-        digest = compute_digest(store.image)
-        return not any(
-            each.previous_image_digest == digest
-            if each.trial.state is not TrialState.NONE
-            else each.image == store.image and each.health in (Health.HEALTHY, Health.DEGRADED)
+        """Return True if a broken store's image works nowhere. A store on trial counts with its previous image."""
+        working = {each.previous_image for each in self.stores if each.trial.state is not TrialState.NONE} | {
+            each.image
             for each in self.stores
-        )
+            if each.trial.state is TrialState.NONE and each.health in (Health.HEALTHY, Health.DEGRADED)
+        }
+        is_suspect = store.pinned_image is None and store.image not in working
+        return store.health is Health.BROKEN and (is_suspect or not working)
 
     def _is_ahead(self, store: StoreView, *, of: Rank) -> bool:
         return self._holds_turn(store) or (not self.is_proven and self._is_waiting(store) and _rank(store) < of)
@@ -148,7 +152,7 @@ class Fleet:
         return store.trial.is_blocking and (self._has_upgrade(store) or self._is_waiting(store))
 
     def _has_upgrade(self, store: StoreView) -> bool:
-        """Return True if the store has this upgrade, and not an earlier one. Without a pass, its image must tell."""
+        """Return True if the store has this upgrade, and not an earlier one. Until it is reconciled, images tell."""
         need = self.needs[store.key]
         return need is Need.NONE or (need is not Need.WAITING and store.image == self.image)
 
@@ -160,13 +164,15 @@ def _rank(store: StoreView) -> Rank:
     if store.health is not Health.HEALTHY:
         return Rank.DEGRADED if store.health is Health.DEGRADED else Rank.NOT_SERVING
     if store.canary is not None:
-        return Rank.CANARY if store.canary is Canary.FIRST else Rank.NO_CANARY
-    return Rank.FRAGILE if store.is_fragile else Rank.ORDINARY
+        return Rank.CANARY if store.canary is Canary.FIRST else Rank.NOT_FIRST
+    if store.is_fragile:
+        return Rank.FRAGILE
+    return Rank.ORDINARY if store.pinned_image is None else Rank.PINNED
 
 
 def _runs_well(store: StoreView) -> bool:
     return store.health is Health.HEALTHY and not store.trial.is_blocking
 
 
-def _open_message(image: str) -> str:
+def _build_message_prefix(image: str) -> str:
     return f"the upgrade with the image {image} has failed on the store "

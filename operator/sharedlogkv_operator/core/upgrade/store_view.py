@@ -7,13 +7,13 @@ from enum import Enum, auto
 from typing import Final
 
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.children.upgrade import PREVIOUS_IMAGE_LABEL, read_image, read_label
+from sharedlogkv_operator.core.children.upgrade import read_image, read_label, read_previous_image
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.model.conditions import Condition, ConditionStatus, parse_conditions
 from sharedlogkv_operator.core.model.pods import PodView, view_deployment
 from sharedlogkv_operator.core.model.resource import PartialResource
 from sharedlogkv_operator.core.reasons import Reason
-from sharedlogkv_operator.core.upgrade.trial import Pace, Problems, Trial, TrialState, is_rolled_out, judge_trial
+from sharedlogkv_operator.core.upgrade.trial import Circumstances, Pace, Trial, TrialState, is_rolled_out, judge_trial
 
 HALTED: Final = "UpgradeHalted"
 
@@ -25,6 +25,7 @@ OUTAGES: Final = frozenset(
         Reason.LEADERSHIP_REFUSED,
         Reason.LOG_UNAVAILABLE,
         Reason.WRITES_REFUSED,
+        Reason.WRITES_FAILING,
     )
 )
 """The reasons of `Available` that a faulty image can cause although its pods are ready."""
@@ -61,7 +62,7 @@ class StoreView:
         key: `<namespace>/<name>`.
         image: the image in the Deployment.
         pinned_image: `spec.image`.
-        previous_image_digest: the value of `PREVIOUS_IMAGE_LABEL`.
+        previous_image: the default image before the store's latest upgrade.
         canary: None if the label is missing or has an unknown value.
         is_fragile: the rollout stops old pods before new pods are ready, so a faulty image hurts the store.
         halt_message: the message of the condition `UpgradeHalted`; empty without it.
@@ -70,7 +71,7 @@ class StoreView:
     key: str
     image: str
     pinned_image: str | None
-    previous_image_digest: str | None
+    previous_image: str | None
     canary: Canary | None
     health: Health
     is_fragile: bool
@@ -85,28 +86,30 @@ def view_store(
     conditions, spec = parse_conditions(resource.raw), get_object(resource.raw, "spec")
     label = (read_label(resource.raw, constants.CANARY_LABEL) or "").lower()
     canary = next((each for each in Canary if each.value == label), None)
-    problems = _find_problems(resource, conditions, is_deployment_paused=view_deployment(deployment).is_paused)
-    trial = judge_trial(deployment, pods, problems, pace=pace, now=now)
+    circumstances = _find_circumstances(
+        resource, conditions, is_deployment_paused=view_deployment(deployment).is_paused
+    )
+    trial = judge_trial(deployment, pods, circumstances, pace=pace, now=now)
     if canary is Canary.IGNORED and trial.state is TrialState.FAILED:
         trial = Trial(TrialState.INCONCLUSIVE)
     return StoreView(
         key=resource.identity.key,
         image=read_image(deployment) or "",
         pinned_image=str(spec["image"]) if spec.get("image") else None,
-        previous_image_digest=read_label(deployment, PREVIOUS_IMAGE_LABEL),
+        previous_image=read_previous_image(deployment),
         canary=canary,
-        health=Health.SUSPENDED if spec.get("suspend") else _judge_health(deployment, problems),
+        health=Health.SUSPENDED if spec.get("suspend") else _judge_health(deployment, circumstances),
         is_fragile=get_object(deployment, "spec", "strategy", "rollingUpdate").get("maxUnavailable") not in (0, "0%"),
         trial=trial,
         halt_message=conditions[HALTED].message if HALTED in conditions else "",
     )
 
 
-def _find_problems(
+def _find_circumstances(
     resource: PartialResource, conditions: Mapping[str, Condition], *, is_deployment_paused: bool
-) -> Problems:
+) -> Circumstances:
     true = {type_: each for type_, each in conditions.items() if each.status is ConditionStatus.TRUE}
-    is_own = (
+    has_own_problem = (
         is_deployment_paused
         or resource.identity.deletion_time is not None
         or "TopicReady" not in true
@@ -114,12 +117,14 @@ def _find_problems(
         or ("Stalled" in true and true["Stalled"].reason not in IMAGE_STALLS)
     )
     available = conditions.get("Available")
-    return Problems(is_own, available.message if available is not None and available.reason in OUTAGES else "")
+    outage = available.message if available is not None and available.reason in OUTAGES else ""
+    has_own_volumes = bool(get_object(resource.raw, "spec", "podTemplate").get("volumes"))
+    return Circumstances(has_own_problem, outage, has_own_volumes)
 
 
-def _judge_health(deployment: JsonObject, problems: Problems) -> Health:
+def _judge_health(deployment: JsonObject, circumstances: Circumstances) -> Health:
     progress = view_deployment(deployment)
     if progress.available == 0 or progress.is_overdue:
         return Health.BROKEN
-    is_healthy = is_rolled_out(deployment) and not problems.is_own and not problems.outage
+    is_healthy = is_rolled_out(deployment) and not circumstances.has_own_problem and not circumstances.outage
     return Health.HEALTHY if is_healthy else Health.DEGRADED

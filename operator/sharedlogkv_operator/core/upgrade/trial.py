@@ -1,15 +1,15 @@
-"""Judges the trial of one store: the rollout in its turn, and the pause after it. The first matching row holds.
+"""Judges the trial of one store: the rollout in its turn, and the soak time after it. The first matching row holds.
 
 | observation | state |
 |---|---|
 | A new pod can't pull its image, crashes, or is refused by admission control. | `FAILED` |
-| The rollout is complete, and the store serves. | `PASSED` after the pause |
+| The rollout is complete, and the store serves. | `PASSED` after the soak time |
 | The timeout has not passed. | `RUNNING` |
-| The store has a problem of its own, such as no node, no quota or no Kafka. | `INCONCLUSIVE` after the pause |
-| The rollout is only slow: a new pod is ready, and the store serves. | `INCONCLUSIVE` after the pause |
+| The store has a problem of its own, such as no node, no quota or no Kafka. | `INCONCLUSIVE` after the soak time |
+| The rollout is only slow: a new pod is ready, and the store serves. | `INCONCLUSIVE` after the soak time |
 | Otherwise. | `FAILED` |
 
-No state is final. A failed trial passes once its pods serve, for example after a missing image was pushed.
+A failure is not final. The trial passes once its pods serve, for example after a missing image was pushed.
 """
 
 from collections.abc import Sequence
@@ -25,9 +25,9 @@ from sharedlogkv_operator.core.model.pods import DeploymentView, PodView, view_d
 
 @dataclass(frozen=True, slots=True)
 class Pace:
-    """The operator's settings for upgrades. With a timeout of 0, no trial is judged, and only the pause holds."""
+    """The settings `upgrade.pauseSeconds` and `upgrade.timeoutSeconds`. With a timeout of 0, no trial fails."""
 
-    pause: timedelta
+    soak: timedelta
     timeout: timedelta
 
 
@@ -55,47 +55,51 @@ class Trial:
 
 
 @dataclass(frozen=True, slots=True)
-class Problems:
-    """The problems in a store's status.
+class Circumstances:
+    """The facts about a store that its Deployment does not show.
 
     Attributes:
-        is_own: the store has a problem that no image causes, or is paused.
+        has_own_problem: the store has a problem that no image causes, or is paused.
         outage: the message of an outage that an image may cause although its pods are ready; otherwise empty.
+        has_own_volumes: the spec adds volumes. A pod that can't mount a volume shows no problem, and never starts.
     """
 
-    is_own: bool
+    has_own_problem: bool
     outage: str
+    has_own_volumes: bool
 
 
 def judge_trial(
-    deployment: JsonObject, pods: Sequence[PodView], problems: Problems, *, pace: Pace, now: datetime
+    deployment: JsonObject, pods: Sequence[PodView], circumstances: Circumstances, *, pace: Pace, now: datetime
 ) -> Trial:
     """Return the state of the Deployment's trial."""
 
-    def after_pause(since: datetime, state: TrialState) -> Trial:
-        return Trial(state if now >= since + pace.pause else TrialState.RUNNING)
+    def after_soak(since: datetime, state: TrialState) -> Trial:
+        return Trial(state if now >= since + pace.soak else TrialState.RUNNING)
 
     started = read_start_time(deployment)
     if started is None or read_label(deployment, TRIAL_LABEL) is None:
         return Trial(TrialState.NONE)
     progress, deadline = view_deployment(deployment), started + pace.timeout
     new_pods = [pod for pod in pods if (pod.created or started) >= started]
-    is_complete = is_rolled_out(deployment) and not problems.outage
+    is_complete = is_rolled_out(deployment) and not circumstances.outage
     if not pace.timeout:
-        return after_pause(started, TrialState.PASSED if is_complete else TrialState.INCONCLUSIVE)
+        return after_soak(started, TrialState.PASSED if is_complete else TrialState.INCONCLUSIVE)
     if failure := _find_failure(progress, new_pods, started):
         return Trial(TrialState.FAILED, failure)
     if is_complete:
         # A pod that crashes soon after each start must not pass in between.
         recoveries = [pod.ready_since for pod in new_pods if pod.has_restarted and pod.ready_since]
-        return after_pause(max([started, *_read_finish_times(deployment), *recoveries]), TrialState.PASSED)
+        return after_soak(max([started, *_read_finish_times(deployment), *recoveries]), TrialState.PASSED)
     if now < deadline:
         return Trial(TrialState.RUNNING)
-    is_hindered = problems.is_own or _lacks_quota(progress) or any(map(_is_hindered, new_pods))
-    is_slow = any(pod.is_ready for pod in new_pods) and not problems.outage
-    if is_hindered or is_slow:
-        return after_pause(deadline, TrialState.INCONCLUSIVE)
-    return Trial(TrialState.FAILED, problems.outage or f"no new pod is ready after {pace.timeout.total_seconds():g} s")
+    is_hindered = circumstances.has_own_problem or _lacks_quota(progress) or any(map(_is_hindered, new_pods))
+    may_lack_volume = circumstances.has_own_volumes and any(pod.ip is None for pod in new_pods)
+    if is_hindered or may_lack_volume or (_has_ready_pod(new_pods) and not circumstances.outage):
+        return after_soak(deadline, TrialState.INCONCLUSIVE)
+    return Trial(
+        TrialState.FAILED, circumstances.outage or f"no new pod is ready after {pace.timeout.total_seconds():g} s"
+    )
 
 
 def is_rolled_out(deployment: JsonObject) -> bool:
@@ -112,13 +116,19 @@ def _find_failure(progress: DeploymentView, new_pods: Sequence[PodView], started
     return progress.failure if is_refused else ""
 
 
+def _has_ready_pod(new_pods: Sequence[PodView]) -> bool:
+    """Return True if each ReplicaSet has a ready pod. The old ReplicaSet may also create pods during a rollout."""
+    ready = {pod.replica_set for pod in new_pods if pod.is_ready}
+    return bool(ready) and all(pod.replica_set in ready for pod in new_pods)
+
+
 def _is_hindered(pod: PodView) -> bool:
-    """Return True if the pod lacks a node, or a Secret or ConfigMap of its store."""
+    """Return True if the pod lacks a node, a Secret or a ConfigMap, or if only a container of the user fails."""
     reason = pod.trouble.partition(":")[0]
     is_missing = reason == "CreateContainerConfigError" and any(
         text in pod.trouble for text in ("not found", "couldn't find key")
     )
-    return is_missing or reason in ("Unschedulable", "SchedulingGated")
+    return is_missing or pod.is_sidecar_failing or reason in ("Unschedulable", "SchedulingGated")
 
 
 def _lacks_quota(progress: DeploymentView) -> bool:
