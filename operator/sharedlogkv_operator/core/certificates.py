@@ -154,9 +154,12 @@ def parse_authority(certificate_pem: bytes, key_pem: bytes) -> KeyPair | None:
 def parse_bundle(pem: bytes) -> tuple[x509.Certificate, ...]:
     """Return the certificates of a PEM file, or none if the file is damaged."""
     try:
-        return tuple(x509.load_pem_x509_certificates(parse_certificates(pem).encode()))
+        bundle = tuple(x509.load_pem_x509_certificates(parse_certificates(pem).encode()))
+        for each in bundle:  # The library converts dates only when they are read, and fails for the year 0.
+            _ = each.not_valid_before_utc, each.not_valid_after_utc
     except (ValueError, x509.InvalidVersion):
         return ()
+    return bundle
 
 
 def check_certificates(content: bytes) -> str:
@@ -223,7 +226,11 @@ def identify_issuer(chain: Sequence[x509.Certificate], bundle: Sequence[x509.Cer
         key_id = None
     keys = (issuer.public_key() for issuer in (top, *bundle) if is_issued_by(top, issuer))
     key_id = key_id or next((x509.SubjectKeyIdentifier.from_public_key(key).digest for key in keys), b"")
-    return hashlib.sha256(top.issuer.public_bytes() + key_id).hexdigest()[:16]
+    try:
+        name = top.issuer.public_bytes()
+    except (ValueError, TypeError):  # The library parses a name only when it is read.
+        name = b""
+    return hashlib.sha256(name + key_id).hexdigest()[:16]
 
 
 def _issue(

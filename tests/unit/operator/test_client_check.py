@@ -1,5 +1,6 @@
 """The status says when clients with a generated Secret can't connect or log in."""
 
+import ssl
 from unittest.mock import Mock
 
 import pytest
@@ -50,6 +51,12 @@ async def test_a_certificate_is_reported_until_it_is_corrected(case):
     assert case.words in read_reports(world).get(case.reason, "")
     put_certificate(world, GOOD)
     assert await list_reasons(world) == []
+
+
+async def test_a_damaged_name_is_reported_and_ends_no_pass():
+    damaged = ssl.PEM_cert_to_DER_cert(GOOD["tls.crt"]).replace(b"root", b"r\xffot")
+    world = await serve_certificate(GOOD | {"tls.crt": ssl.DER_cert_to_PEM_cert(damaged)})
+    assert await list_reasons(world) == [UNLOADABLE]
 
 
 async def test_a_common_name_is_enough_without_etcds_api():
