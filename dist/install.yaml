@@ -2969,7 +2969,7 @@ spec:
                       rule: size(self) < 2 || self[0].lowerAscii() != self[1].lowerAscii()
                   ipFamilyPolicy:
                     description: Gives the Service addresses of one IP family or of
-                      both.
+                      both. If unset, it is SingleStack.
                     enum:
                     - SingleStack
                     - PreferDualStack
@@ -3144,7 +3144,9 @@ spec:
                   secretRef:
                     description: Secret of the type kubernetes.io/tls with the data
                       port's certificate. If unset, the operator issues and renews
-                      a certificate.
+                      a certificate. If the certificate has the name NAME.NAMESPACE.svc,
+                      ca.crt must have its root CA. Otherwise the operator's certificate
+                      serves this name.
                     properties:
                       name:
                         description: Name of a Secret in the namespace of this resource.

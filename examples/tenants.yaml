@@ -6,6 +6,8 @@
 #   tenants-ca       the CA (tls.crt, tls.key)         the DataStore's tlsConfig.certificateAuthority
 #   tenants-server   for tenants.NAMESPACE.svc         the DataStore's endpoint is this name with :2379
 #   tenants-kamaji   with the common name "kamaji"     the DataStore's tlsConfig.clientCertificate
+#
+# tenants-server also needs the CA as ca.crt.
 apiVersion: sharedlog.dev/v1alpha1
 kind: SharedLogKV
 metadata:

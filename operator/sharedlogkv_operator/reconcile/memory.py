@@ -54,7 +54,7 @@ class MemoryStep:
             outcome,
             memory={} if after is None else growth.build_memory_status(resource.spec, after),
             can_memory_grow=memory is not None and growth.can_grow(memory, replicas),
-            notices={**outcome.notices, "MemoryLimited": memory and growth.describe_limitation(memory)},
+            notices={**outcome.notices, "MemoryLimited": growth.describe_limitation(memory) if memory else None},
         )
         if before != after:
             amount = "the memory of spec.resources" if after is None else f"a memory limit of {format_quantity(after)}"

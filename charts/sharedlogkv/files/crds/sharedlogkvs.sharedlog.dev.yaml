@@ -1470,7 +1470,7 @@ spec:
                       enum: [Cluster, Local, cluster, local, CLUSTER, LOCAL]
                     ipFamilyPolicy:
                       type: string
-                      description: Gives the Service addresses of one IP family or of both.
+                      description: Gives the Service addresses of one IP family or of both. If unset, it is SingleStack.
                       maxLength: 16
                       enum: [SingleStack, PreferDualStack, RequireDualStack, singleStack, preferDualStack, requireDualStack,
                         singlestack, preferdualstack, requiredualstack, SINGLESTACK, PREFERDUALSTACK, REQUIREDUALSTACK]
@@ -1772,7 +1772,8 @@ spec:
                       type: object
                       description: >-
                         Secret of the type kubernetes.io/tls with the data port's certificate. If unset, the operator
-                        issues and renews a certificate.
+                        issues and renews a certificate. If the certificate has the name NAME.NAMESPACE.svc, ca.crt must
+                        have its root CA. Otherwise the operator's certificate serves this name.
                       required: [name]
                       properties:
                         name: *secretName

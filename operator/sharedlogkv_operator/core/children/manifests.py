@@ -76,8 +76,10 @@ def build_deployment(resource: Resource, *, topic_id: str, owner: str, default_i
     return add_metadata(manifest, "labels", {MEMORY_LABEL: resource.grown_memory} if resource.grown_memory else {})
 
 
-def build_service(resource: Resource, *, kubernetes_version: tuple[int, int]) -> Manifest:
-    """Return the Service through which clients reach the ready replicas."""
+def build_service(
+    resource: Resource, *, kubernetes_version: tuple[int, int], live: JsonObject | None = None
+) -> Manifest:
+    """Return the Service through which clients reach the ready replicas. `live` is the stored Service."""
     service, scheme = resource.spec.service, resource.spec.tls.scheme
     ports = [
         {"name": scheme, "port": SERVICE_PORTS[scheme], "protocol": "TCP", "targetPort": "http", "appProtocol": scheme}
@@ -91,7 +93,8 @@ def build_service(resource: Resource, *, kubernetes_version: tuple[int, int]) ->
         "loadBalancerClass": service.load_balancer_class,
         "loadBalancerSourceRanges": list(service.load_balancer_source_ranges),
         "externalTrafficPolicy": service.external_traffic_policy,
-        "ipFamilyPolicy": service.ip_family_policy,
+        # The API server keeps a policy that is no longer applied. A policy that a user has set by hand stays.
+        "ipFamilyPolicy": service.ip_family_policy or ("SingleStack" if _owns_ip_family_policy(live or {}) else None),
         "ipFamilies": list(service.ip_families),
     }
     spec |= {name: value for name, value in optional.items() if value}
@@ -100,6 +103,14 @@ def build_service(resource: Resource, *, kubernetes_version: tuple[int, int]) ->
         spec["trafficDistribution"] = service.traffic_distribution or "PreferClose"
     manifest = _build_child(resource.identity, api_version="v1", kind="Service", spec=spec)
     return add_metadata(manifest, "annotations", service.annotations) if service.annotations else manifest
+
+
+def _owns_ip_family_policy(service: JsonObject) -> bool:
+    return any(
+        entry.get("manager") == constants.FIELD_MANAGER
+        and "f:ipFamilyPolicy" in get_object(entry, "fieldsV1", "f:spec")
+        for entry in get_objects(service, "metadata", "managedFields")
+    )
 
 
 def build_endpoint(resource: Resource) -> str:
