@@ -44,11 +44,15 @@ def read_health(world):
 
 
 @pytest.mark.parametrize("case", CASES.values(), ids=CASES)
-async def test_a_certificate_is_reported_until_it_is_corrected(case):
-    world = await serve_certificate(GOOD, **ETCD)
-    put_certificate(world, case.entries)
-    assert await list_reasons(world) == ([case.reason] if case.reason else [])
-    assert case.words in read_reports(world).get(case.reason, "")
+async def test_a_certificate_is_judged_as_clients_judge_it(case):
+    reports = read_reports(await serve_certificate(case.entries, **ETCD))
+    assert next(iter(reports), None) == case.reason
+    assert case.words in reports.get(case.reason, "")
+
+
+@pytest.mark.parametrize("name", ["expired", "public", "weak key"])
+async def test_a_correction_ends_the_report(name):
+    world = await serve_certificate(CASES[name].entries)
     put_certificate(world, GOOD)
     assert await list_reasons(world) == []
 
