@@ -10,7 +10,9 @@ from sharedlogkv_replica.core.records import Entry
 from tests.support.cluster.kubernetes import build_store, condition, until
 from tests.support.cluster.live_store import NO_NODE
 from tests.support.log.kafka import KafkaCluster
+from tests.support.log.secured_kafka import LEAST_RIGHTS, kafka_fields, secrets_of
 from tests.system.operator.local_stores import START_SECONDS, LocalStores
+from tests.system.operator.test_kafka_access import SCRAM, Site
 
 pytestmark = [pytest.mark.asyncio, pytest.mark.slow, pytest.mark.timeout(400)]
 
@@ -73,4 +75,20 @@ async def test_refused_connections_are_an_outage(stores, topic):
             client = stack.enter_context(await stores.connect("store"))
             assert (await asyncio.to_thread(client.put, b"key", b"1")).status == 204
         await put_until(stores, "False", "Overloaded")
+    await put_until(stores, "True", "Serving")
+
+
+@pytest.mark.secured
+@pytest.mark.parametrize(("mode", "reason"), [("Leader", "LeadershipRefused"), ("Leaderless", "WritesRefused")])
+async def test_a_revoked_right_to_write_is_an_outage(stores, secured_kafka, reconciler, topic, mode, reason):
+    site = Site(stores.api, reconciler, kafka=secured_kafka, namespace=stores.namespace, topic=topic)
+    user = secured_kafka.create_user(SCRAM)
+    secured_kafka.grant(user, topic, LEAST_RIGHTS)
+    await site.put_secret("ca", {"ca.crt": secured_kafka.ca.read_text()})
+    await site.put_secret("login", secrets_of(user))
+    await create(stores, topic, writeMode=mode, kafka={"bootstrapServers": user.servers, **kafka_fields(user)})
+    await put_until(stores, "True", "Serving")
+    secured_kafka.revoke(user, topic, [("topic", "Write")])
+    await put_until(stores, "False", reason)
+    secured_kafka.grant(user, topic, [("topic", "Write")])
     await put_until(stores, "True", "Serving")
