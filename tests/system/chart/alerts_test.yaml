@@ -453,7 +453,8 @@ tests:
             exp_annotations:
               summary: Store shop/prices is full, and refuses writes that add data.
               runbook_url: docs/operations.md#sharedlogkvfull
-    promql_expr_test: *alone
+    promql_expr_test: &alone-soon
+      - {expr: count(ALERTS), eval_time: 15m, exp_samples: [{labels: '{}', value: 1}]}
 
   - name: SharedLogKVMemoryLimited fires in time, and alone
     interval: 1m
@@ -470,7 +471,7 @@ tests:
             exp_annotations:
               summary: Store shop/prices needs memory that the operator cannot add.
               runbook_url: docs/operations.md#sharedlogkvmemorylimited
-    promql_expr_test: *alone
+    promql_expr_test: *alone-soon
 
   - name: SharedLogKVUpgradeHalted fires in time, and alone
     interval: 1m
@@ -489,7 +490,7 @@ tests:
             exp_annotations:
               summary: An upgrade has failed on one store, and the other stores wait.
               runbook_url: docs/operations.md#sharedlogkvupgradehalted
-    promql_expr_test: *alone
+    promql_expr_test: *alone-soon
 
   - name: SharedLogKVReplicaWarning fires in time, and alone
     interval: 1m
@@ -506,7 +507,7 @@ tests:
             exp_annotations:
               summary: Store shop/prices has a replica that reports a problem.
               runbook_url: docs/operations.md#sharedlogkvreplicawarning
-    promql_expr_test: *alone
+    promql_expr_test: *alone-soon
 
   - name: SharedLogKVRenewalDue fires in time, and alone
     interval: 1m
@@ -525,4 +526,4 @@ tests:
             exp_annotations:
               summary: Store shop/prices has a certificate that must be renewed.
               runbook_url: docs/operations.md#sharedlogkvrenewaldue
-    promql_expr_test: *alone
+    promql_expr_test: *alone-soon

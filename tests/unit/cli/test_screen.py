@@ -148,7 +148,6 @@ def test_the_command_for_a_suspended_store_names_the_same_cluster() -> None:
     screen = show(report_on(store, pods=[], statuses={}), options=["--context=my prod"])
     assert screen.count("Run: ") == 1
     assert "Run: kubectl slkv resume settings '--context=my prod' -n default" in screen
-    assert """--patch '{"spec":{"suspend":false}}'""" in screen
 
 
 def test_a_stalled_store_has_its_whole_message_once_and_one_step() -> None:

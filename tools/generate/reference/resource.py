@@ -46,7 +46,7 @@ def render() -> str:
     metrics = ((name_series(m.name, m.type), m.type, m.documentation) for m in Metrics().registry.collect())
     labels = [
         *_describe_constants(constants, r"\w+_LABEL"),
-        *_describe_constants(pods, "DELETION_COST|SECRETS_VERSION"),
+        *_describe_constants(pods, "DELETION_COST|MEMORY_LABEL|SECRETS_VERSION"),
     ]
     return format_page(
         "# The resource and its operator",

@@ -32,14 +32,14 @@ OUTAGES: Final = {
     Reason.FOREIGN_TRANSACTION: ("writes, consistent reads", "Another program's transaction holds up the topic."),
     Reason.TOPIC_OWNED_ELSEWHERE: ("writes", "The topic belongs to another store."),
     Reason.WRITE_MODE_CHANGING: ("writes", "The replicas are read-only between two write modes."),
-    Reason.WRITES_STOPPED: ("writes", "A rescue has stopped them."),
+    Reason.WRITES_STOPPED: ("writes", "A rescue has stopped the writes."),
     Reason.NO_LEADER: ("writes", "No replica can become the leader, as with too few in-sync brokers."),
     Reason.LEADERSHIP_REFUSED: ("writes", "Kafka refuses a leader, as without an ACL."),
-    Reason.LEADER_UNREACHABLE: ("writes", "A replica can't pass them on to the leader."),
-    Reason.WRITES_REFUSED: ("writes", "Kafka refuses those of a `Leaderless` store."),
-    Reason.WRITES_FAILING: ("writes", "They time out or exceed a Kafka quota, or a replica has left the topic."),
+    Reason.LEADER_UNREACHABLE: ("writes", "A replica can't reach the leader."),
+    Reason.WRITES_REFUSED: ("writes", "Kafka refuses the records of a `Leaderless` store."),
+    Reason.WRITES_FAILING: ("writes", "Writes time out or exceed a Kafka quota, or a replica has left the topic."),
     Reason.STORE_FULL: ("writes that add data", "The size limit is reached, or the memory is used up."),
-    Reason.IDEMPOTENCY_WINDOW_FULL: ("writes with an `Idempotency-Key`", "The leader can remember no more of them."),
+    Reason.IDEMPOTENCY_WINDOW_FULL: ("writes with an `Idempotency-Key`", "The leader can remember no further key."),
 }
 """Each reason with which `Available` is False: the requests that fail, and the state. The runbook shows this table."""
 
