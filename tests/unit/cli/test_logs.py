@@ -19,6 +19,7 @@ class ScriptedPods:
 
     def __init__(self, capfd):
         self.capfd, self.runs, self.errors, self.is_deleted = capfd, {}, {}, False
+        self.crashed = set()
 
     async def get(self, name, *_):
         if name == "pods":
@@ -34,12 +35,16 @@ class ScriptedPods:
             "restartCount": max(count - 1, 0),
             "state": {"running" if count else "waiting": {}},
         }
+        if name in self.crashed:
+            status["state"] = {"terminated": {"containerID": "2"}}
         status["lastState"] = {"terminated": {"containerID": "1"}} if count > 1 else {}
         return {"metadata": {"name": name}, "status": {"containerStatuses": [status]}}
 
     async def read_log(self, pod, options, receive, *, follow):
         options = dict(option.partition("=")[::2] for option in options)
         since = datetime.fromisoformat(options.get("--since-time", "2000-01-01T00:00Z")).astimezone(UTC)
+        if "--previous" in options and pod in self.crashed:
+            receive("unable to retrieve container logs for containerd://1")
         log = self.runs[pod][-2 if "--previous" in options else -1]
         sent = max(0, len(log) - int(options.get("--tail", len(log))))
         while pod not in self.errors:
@@ -47,7 +52,7 @@ class ScriptedPods:
                 if datetime.fromisoformat(time := f"2026-03-01T12:00:0{seconds}Z") >= since:
                     receive(f"{time} {text}")
             sent = len(log)
-            if not follow or log is not self.runs[pod][-1]:
+            if not follow or pod in self.crashed or log is not self.runs[pod][-1]:
                 return
             await asyncio.sleep(0.1)
         raise CommandFailed("no answer", self.errors[pod])
@@ -95,6 +100,13 @@ def test_following_neither_loses_nor_repeats_a_line(pods):
     ]
     assert pods.show("-f", "--tail=0", steps=steps) == "earlier twice twice crash restarted brief new"
     assert pods.notes.splitlines() == ["slkv: can't read a: no answer", "slkv: the store shop was deleted"]
+
+
+def test_a_crash_loop_shows_each_attempt_without_an_error(pods):
+    pods.runs, pods.crashed = {"a": [["1 first"]]}, {"a"}
+    assert pods.show("-f", steps=[lambda: pods.runs["a"].append(["2 second"])]) == "first second"
+    assert "can't read" not in pods.notes
+    assert pods.show("--previous") == "second"
 
 
 def test_following_waits_for_the_first_pod(pods):

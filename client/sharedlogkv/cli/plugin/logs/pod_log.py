@@ -12,7 +12,10 @@ from sharedlogkv.cli.plugin.report import CONTAINER
 
 
 class Container(NamedTuple):
-    """The replica's container in a pod. `has_previous` is True if `kubectl logs --previous` has a log."""
+    """The replica's container in a pod. `has_previous` is True if it has ended before.
+
+    The kubelet keeps one ended container. While no container runs, this is the current log, and `--previous` may fail.
+    """
 
     pod: str
     restarts: int
@@ -44,7 +47,7 @@ class PodLog:
     async def read_past(self, container: Container, *, tail: int | None, previous: bool) -> list[LogLine]:
         """Return the existing lines. Even with a `tail` of 0, one line is read, which gives the position."""
         lines: list[LogLine] = []
-        self._restarts = container.restarts
+        self._restarts, previous = container.restarts, previous and container.is_running
         await self._read(lines.append, tail=None if tail is None else max(tail, 1), previous=previous)
         return [] if tail == 0 else lines
 
@@ -57,7 +60,7 @@ class PodLog:
         if container == self._finished and not container.is_running:
             return
         has_restarted, self._restarts = container.restarts > self._restarts, container.restarts
-        if has_restarted and container.has_previous:  # It may have ended while no kubectl was connected.
+        if has_restarted and container.has_previous and container.is_running:  # Its end may be unread.
             await self._read(receive, previous=True)
         await self._read(receive, follow=True)
         self._finished = container
