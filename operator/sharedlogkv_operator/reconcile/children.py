@@ -358,10 +358,12 @@ class Children:
         if permit.turn is Turn.WAIT and deployment is not None:
             manifest = keep_template(resource, manifest, deployment)
         manifest = choose_strategy(manifest, deployment, topic_id=topic_id, is_blocked=is_blocked)
+        service = await self._kube.get_child("Service", identity.namespace, identity.name, fresh=fresh)
+        version = await self._kube.get_version()
         children = [
             await read("NetworkPolicy", await self._build_network_policy(resource)),
             Child("Deployment", inherit(manifest, spec.inherited_metadata), deployment),
-            await read("Service", build_service(resource, kubernetes_version=await self._kube.get_version())),
+            await read("Service", build_service(resource, kubernetes_version=version, live=service)),
             await read("PodDisruptionBudget", build_pod_disruption_budget(resource)),
         ]
         if config.pod_monitor is not None:
