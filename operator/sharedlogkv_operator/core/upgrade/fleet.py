@@ -116,11 +116,11 @@ class Fleet:
         return None if message is None else Finding(Reason.UPGRADE_FAILED, message)
 
     def _describe_failure(self, store: StoreView) -> str:
+        prefix = _build_message_prefix(store.pinned_image or self.image)
         return (
-            f"{_build_message_prefix(store.pinned_image or self.image)}{store.key}: {store.trial.cause}. No other store is "
-            f"upgraded. Roll the operator back, or correct the image. If that store alone is at fault, label it "
-            f"{constants.CANARY_LABEL}={Canary.IGNORED.value}. If it no longer tries the image, set "
-            f"spec.image of another store to this image: the upgrade resumes when that store is healthy"
+            f"{prefix}{store.key}: {store.trial.cause}. No other store is upgraded. Roll the operator back, or correct "
+            f"the image. If that store alone is at fault, label it {constants.CANARY_LABEL}={Canary.IGNORED.value}. If "
+            f"it is gone, set spec.image of another store to this image: the upgrade resumes when that store is healthy"
         )
 
     @cached_property
