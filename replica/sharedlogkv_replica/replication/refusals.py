@@ -2,7 +2,7 @@
 
 | reason | cause |
 |---|---|
-| `StoreFull` | The last refused write still would not fit, or the measured memory lets the store grow no more. |
+| `StoreFull` | A nearly full store has no room for the last refused write, or the measured memory is used up. |
 | `WritesRefused` | The log refuses the appends of a replica without a leader. |
 | `WritesFailing` | Such appends fail otherwise, a Kafka quota refuses writes, or the map has left the log. |
 | `ForeignTransaction` | An open transaction holds up the log of a store that takes writes. |
@@ -36,6 +36,13 @@ APPENDS_LASTING_SECONDS: Final = 4.0
 """Shorter than a write's timeout, so that two writes in a row are enough."""
 APPENDS_HOLD_SECONDS: Final = 60.0
 
+NEARLY_FULL_RATIO: Final = 0.8
+"""Below this share of the size limit, a refused write is too large, and the store is not full."""
+FULL_RATIO: Final = 0.95
+"""Below this share, a refused write counts only for `FULL_HOLD_SECONDS`."""
+FULL_HOLD_SECONDS: Final = 60.0
+"""Shorter than the delay of the alert, so that a single large write pages nobody."""
+
 _FULL: Final = "the store has reached its size limit"
 _NO_MEMORY: Final = "the replica has no memory for more data"
 _NO_REQUEST_IDS: Final = "the leader remembers its maximum of idempotency keys, so it refuses writes with a new one"
@@ -61,11 +68,13 @@ class RefusalMonitor:
         self._appends = Streak(
             lasting_seconds=APPENDS_LASTING_SECONDS, gap_seconds=APPENDS_HOLD_SECONDS, hold_seconds=APPENDS_HOLD_SECONDS
         )
+        self._full_until = clock.monotonic()
         # The values of the last sample.
         self._sampled_at = clock.monotonic()
         self._failure: ReplicaError | None = None
         self._position = follower.state.position
         self._throttled_writes = 0
+        self._full_writes = 0
         self._refused_connections = 0
         self._refuses_connections = False
 
@@ -93,6 +102,8 @@ class RefusalMonitor:
         streaks["IdempotencyWindowFull"].note(_NO_REQUEST_IDS if is_leader and self._window.is_full else "", now)
         before, self._throttled_writes = self._throttled_writes, committer.queue.counters.throttle_refused
         streaks["WritesFailing"].note(committer.queue.throttle_warning if self._throttled_writes > before else "", now)
+        if (full_writes := committer.queue.counters.store_full) > self._full_writes:
+            self._full_writes, self._full_until = full_writes, now + FULL_HOLD_SECONDS
         if self._path.leader_mode is None:
             self._sample_appends(committer, now)
 
@@ -127,7 +138,10 @@ class RefusalMonitor:
         return path.committer is not None and (path.leader_mode is None or path.leader_view.role is Role.LEADER)
 
     def _is_full(self) -> bool:
-        """Return whether the last refused write would fail again. A store that is half empty is not full."""
-        store = self._follower.state.store
-        room_bytes = max(0, store.max_bytes - store.size_bytes)
-        return room_bytes < min(store.refused_bytes, store.max_bytes // 2)
+        """Return whether the last refused write would fail again, and the store's size is to blame."""
+        store, committer = self._follower.state.store, self._path.committer
+        if committer is None or store.refused_bytes <= max(0, store.max_bytes - store.size_bytes):
+            return False
+        is_unsampled = committer.queue.counters.store_full > self._full_writes
+        is_recent = is_unsampled or clock.monotonic() < self._full_until
+        return store.size_bytes >= store.max_bytes * (NEARLY_FULL_RATIO if is_recent else FULL_RATIO)

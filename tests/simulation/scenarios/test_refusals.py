@@ -19,15 +19,24 @@ async def put(replica, key="key", size=1, **headers):
 @scenario(replicas=1, seeds=[1], max_bytes="1Mi")
 async def test_a_store_is_full_below_its_limit_until_the_refused_write_would_fit(store):
     [replica] = store.replicas
-    assert [await put(replica, "a", 300_000), await put(replica, "huge", 900_000)] == [204, 507]
+    assert [await put(replica, key, 340_000) for key in "abc"] == [204, 204, 204]
     assert await refusals(replica) == []
-    assert [await put(replica, key, 300_000) for key in "bc"] == [204, 204]
-    assert await refusals(replica) == []
-    assert [await put(replica, "d", 300_000), await put(replica, "a", 300_000)] == [507, 204]
-    await asyncio.sleep(70)
+    assert [await put(replica, "d", 300_000), await put(replica, "a", 340_000)] == [507, 204]
+    await asyncio.sleep(75)
     assert await refusals(replica) == ["StoreFull"]
     await replica.ask("DELETE", "/v1/kv/a")
     assert await refusals(replica) == []
+
+
+@scenario(replicas=1, seeds=[1], max_bytes="1Mi")
+async def test_a_single_large_write_does_not_leave_a_store_with_room_full(store):
+    [replica] = store.replicas
+    assert [await put(replica, key, 600_000) for key in "ab"] == [204, 507]
+    assert await refusals(replica) == []
+    assert [await put(replica, key, 300_000) for key in "bc"] == [204, 507]
+    for seconds, expected in ((0, ["StoreFull"]), (45, ["StoreFull"]), (30, [])):
+        await asyncio.sleep(seconds)
+        assert await refusals(replica) == expected
 
 
 @scenario(replicas=1, seeds=[1])

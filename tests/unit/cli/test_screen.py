@@ -310,6 +310,12 @@ def test_a_report_of_a_replica_is_shown_before_the_operator_has_seen_it(field, r
     assert "Nothing" not in screen
 
 
+def test_a_larger_pod_without_room_gets_no_advice_to_change_the_rollout():
+    ready = ("False", "RollingOut", 'FailedCreate: pods "s" is forbidden: exceeded quota: q')
+    [step] = choose_next_steps(report_on(build_store(Ready=ready, MemoryLimited=("True", "MemoryUnavailable", ""))))
+    assert "room for the larger pod" in step.text
+
+
 def test_grown_memory_is_shown_with_its_ceiling():
     store = build_store()
     store["spec"]["autoscaling"] = {"maxMemory": "2Gi"}

@@ -95,7 +95,7 @@ _REPLICAS: Final = {
         EDIT,
     ),
     "StoreFull": Step(
-        "Delete keys until at least 2% are free. Or raise the [memory limit](production.md#memory), and `maxBytes` or "
+        "Delete keys until more than 5% is free. Or raise the [memory limit](production.md#memory), and `maxBytes` or "
         "`autoscaling.maxMemory` if they are set. Reads, deletions, backups and rollouts still work.",
         EDIT,
     ),
@@ -115,8 +115,8 @@ _REPLICAS: Final = {
         EDIT,
     ),
     "MemoryTooLow": Step(
-        "Raise `resources.limits.memory` to the amount in the message. Lowering `maxBytes` does not help a replica to "
-        "start. If other replicas serve, you can delete keys instead, and then the pod.",
+        "Raise `resources.limits.memory` or `autoscaling.maxMemory` to the amount in the message. Lowering `maxBytes` "
+        "does not help a replica to start. If other replicas serve, you can delete keys instead, and then the pod.",
         EDIT,
     ),
     "MaxBytesAboveMemory": Step(

@@ -34,6 +34,9 @@ _QUOTA: Final = Step(
 
 _WAITING_REASONS: Final = ("ReplicasNotReady", "RollingOut", "RolloutStalled", "ScalingDown")
 
+_ROLLOUT_STEPS: Final = (POD_STEPS["Unschedulable"], CREATION_STEPS["quota"])
+"""These steps advise a change of `spec.rollout`, which the operator overrides while it raises the memory."""
+
 _FIRST_CONDITIONS: Final = ("Ready", "TopicReady", "Paused", "Available", "BackedUp")
 _REPEATING_CONDITIONS: Final = (
     "Reconciling",
@@ -85,6 +88,8 @@ def _find_steps(report: Report) -> Iterator[Step]:
     for reason in _find_reasons(report):
         if not (pod_steps and reason in _WAITING_REASONS):  # Waiting would not help.
             yield _link_runbook(reason)
+    if any(condition.reason == "MemoryUnavailable" for condition in report.conditions):
+        pod_steps = [step for step in pod_steps if step not in _ROLLOUT_STEPS]
     yield from (replace(step, runbook=f"{RUNBOOK}#replicasnotready") for step in pod_steps)
     if any(replica.digest == "differs" for replica in report.replicas or ()):  # The conditions may not show it yet.
         yield _link_runbook("MapDiffers")

@@ -56,15 +56,15 @@ def judge_availability(outcome: Outcome, topic: Finding, previous: Previous) -> 
         if outcome.lacks_deployment and cause in (Reason.CHILD_CONFLICT, Reason.CHILD_REFUSED):
             return Condition("Available", FALSE, Reason.REPLICAS_NOT_READY.value, "the store has no Deployment")
         return Condition("Available", UNKNOWN, cause.value, "see Ready")
-    if (finding := _find_closure(outcome, replicas, topic, previous)) is not None:
+    if (finding := _find_store_outage(outcome, replicas, topic, previous)) is not None:
         return finding.to_condition("Available", FALSE)
     served = "reads" if replicas.write_mode is WriteMode.READ_ONLY else "reads and writes"
     serving = Condition("Available", TRUE, Reason.SERVING.value, f"the store serves {served}")
     return find_outage("Available", replicas, previous) or serving
 
 
-def _find_closure(outcome: Outcome, replicas: Replicas, topic: Finding, previous: Previous) -> Finding | None:
-    """Return an outage for which `Ready` has a rule of its own."""
+def _find_store_outage(outcome: Outcome, replicas: Replicas, topic: Finding, previous: Previous) -> Finding | None:
+    """Return an outage that `find_outage` leaves out, because `Ready` reports it with more detail."""
     if replicas.deployment.ready == 0:
         no_replica = Finding(Reason.REPLICAS_NOT_READY, f"no replica serves{describe_troubles(replicas)}")
         return no_replica if replicas.wanted else SUSPENDED
@@ -89,7 +89,7 @@ def _is_read_only_for_mode_change(replicas: Replicas, previous: Previous) -> boo
 
 def find_outage(type_: str, replicas: Replicas, previous: Previous) -> Condition | None:
     """Return the condition `type_` if requests to ready replicas fail (False), or the leader is unknown (Unknown)."""
-    finding = _find_stop(replicas)
+    finding = _find_outage_before_election(replicas)
     election = None if finding else _find_leader_outage(type_, replicas, previous)
     if election is not None and election.status is FALSE:
         return election
@@ -97,7 +97,7 @@ def find_outage(type_: str, replicas: Replicas, previous: Previous) -> Condition
     return finding.to_condition(type_, FALSE) if finding else election
 
 
-def _find_stop(replicas: Replicas) -> Finding | None:
+def _find_outage_before_election(replicas: Replicas) -> Finding | None:
     """Return an outage that no election would end."""
     if replicas.service_problem:
         return Finding(Reason.SERVICE_UNUSABLE, replicas.service_problem)
