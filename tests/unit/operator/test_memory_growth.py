@@ -289,3 +289,40 @@ async def test_fields_that_a_rollback_has_pruned_return():
     assert "spec.autoscaling.maxMemory" in world.condition("FieldsIgnored").message
     world.kube.install_crd()
     assert (await fill(world, 100), world.body["spec"]) == ("512Mi", spec)
+
+
+async def test_a_step_from_a_small_limit_range_is_not_taken_back():
+    world = await running(resources={"requests": {"cpu": "1"}})
+    world.kube.pods[0]["spec"]["containers"][0]["resources"]["limits"] = {"memory": "128Mi"}
+    assert [await fill(world, 50, of=64) for _ in range(3)] == ["256Mi"] * 3
+
+
+async def test_a_request_above_the_grown_limit_replaces_it():
+    world = await grown(resources={"requests": {"memory": "256Mi"}})
+    world.kube.change_spec("demo", "store", resources={"requests": {"memory": "2Gi"}})
+    assert [await fill(world, 200, of=256) for _ in range(3)] == [None] * 3
+
+
+async def test_a_small_request_leads_to_no_limit_that_starves_a_replica():
+    world = await running(resources={"requests": {"memory": "32Mi"}})
+    assert [await fill(world, size, of=8000) for size in (12, 30, 50)] == [None, None, "256Mi"]
+
+
+async def test_growth_ends_the_warning_about_a_small_limit():
+    world = await running(resources={"limits": {"memory": "200Mi"}})
+    await fill(world, 80, of=100)
+    assert "Oversized" in parse_conditions(world.body)
+    finish_rollout(world)
+    await fill(world, 80, of=200)
+    assert "Oversized" not in parse_conditions(world.body)
+
+
+async def test_a_store_without_pods_shrinks_only_after_a_change_of_its_spec():
+    world = await grown()
+    set_ceiling(world, "300Mi")
+    await fill(world, 200, of=256)
+    world.kube.pods.clear()
+    world.deployment["status"]["conditions"] = [NO_QUOTA]
+    assert [await read_limit(world), await read_limit(world)] == ["512Mi", "512Mi"]
+    set_ceiling(world, "450Mi")
+    assert await read_limit(world) == "450Mi"

@@ -26,7 +26,7 @@ def describe_oversize(spec: Spec, pods: Sequence[PodView]) -> str | None:
     """Return a warning if the replicas would run out of memory before the store is full.
 
     Without a limit in the spec, the limit of the pods counts, because a LimitRange may have set it. Memory that
-    can grow counts with its maximum.
+    can grow counts with its maximum if `maxBytes` is set, and otherwise with the limit that it has reached.
     """
     limit = get_object(spec.resources, "limits").get("memory") or next((pod.memory_limit for pod in pods), None)
     limit_bytes = parse_quantity(str(limit))
@@ -34,6 +34,9 @@ def describe_oversize(spec: Spec, pods: Sequence[PodView]) -> str | None:
         return None
     if spec.max_bytes and (most_bytes := spec.autoscaling.max_memory or 0) > limit_bytes:
         limit, limit_bytes = f"at most {format_quantity(most_bytes)}", most_bytes
+    elif spec.autoscaling.max_memory:
+        limit_bytes = max([limit_bytes, *(parse_quantity(pod.memory_limit or "") or 0 for pod in pods)])
+        limit = format_quantity(limit_bytes)
     max_bytes = spec.max_bytes or limit_bytes // 2
     if max_bytes + OVERHEAD_BYTES <= limit_bytes:
         return None

@@ -2,15 +2,15 @@
 
 A store may fill half of the memory limit. The limit doubles until none of these rows applies:
 
-| observation | counts |
+| observation | when it applies |
 |---|---|
 | The store has 70% of that half. | after the previous step has replaced all pods |
-| It has a third, and would be full before a rollout ends. | the same |
+| The store has a third of that half, and would be full before a rollout ends. | the same |
 | A replica refuses clients for lack of memory. | the same |
 | A replica can't start: `MemoryTooLow`, or killed for its memory. | if its pod has the present limit |
 
 The first two rows stop at the memory that an explicit `maxBytes` needs. Memory shrinks only if a person lowers or
-removes `maxMemory`, and only when no row applies to the lower limit.
+removes `maxMemory`, and only when no row applies to the lower limit, or when the larger pods can't start.
 """
 
 from dataclasses import replace
@@ -20,6 +20,7 @@ from msgspec import structs
 
 from sharedlogkv_operator.core.children.memory import (
     MEBIBYTE,
+    MIN_ADVISED_BYTES,
     OVERHEAD_BYTES,
     format_quantity,
     read_memory,
@@ -34,6 +35,7 @@ from sharedlogkv_operator.core.reasons import Reason
 GROW_RATIO: Final = 0.7
 EARLY_GROW_RATIO: Final = 1 / 3
 REACTION_SECONDS: Final = 30
+"""Time until the operator has noticed a size and started a rollout."""
 POD_SECONDS: Final = 30
 """Time to replace a pod of an empty store."""
 LOAD_BYTES_PER_SECOND: Final = 5 * MEBIBYTE
@@ -47,7 +49,9 @@ def choose_limit(memory: StoreMemory, *, bytes_per_second: float = 0) -> int:
         return ceiling if _fits_ceiling(memory) or _is_step_withdrawn(memory) else limit
     if _awaits_rollout(memory) or (memory.is_unlimited and not _fits_ceiling(memory)):
         return limit
-    return min(ceiling, _find_need(memory, limit, bytes_per_second))
+    chosen = min(ceiling, _find_need(memory, limit, bytes_per_second))
+    # Twice a small request would be a first limit under which no replica runs.
+    return limit if memory.is_unlimited and chosen < MIN_ADVISED_BYTES else chosen
 
 
 def could_fill_soon(memory: StoreMemory, *, bytes_per_second: float) -> bool:
@@ -67,9 +71,12 @@ def _fits_ceiling(memory: StoreMemory) -> bool:
 
 
 def _is_step_withdrawn(memory: StoreMemory) -> bool:
-    """Return True if larger pods can't start, and the ceiling is no less than the smallest serving pod has."""
-    smallest = min((pod.limit_bytes for pod in memory.pods if pod.is_ready), default=0)
-    return bool(memory.obstacle) and smallest <= memory.ceiling_bytes
+    """Return True if larger pods can't start, and a pod serves with no more memory than the ceiling.
+
+    If no pod serves, the data may not fit. Then only a change of the spec counts, because a node may come soon.
+    """
+    limits = [pod.limit_bytes for pod in memory.pods if pod.is_ready]
+    return bool(memory.obstacle) and (min(limits) <= memory.ceiling_bytes if limits else memory.is_spec_new)
 
 
 def _find_need(memory: StoreMemory, least_bytes: int, bytes_per_second: float = 0) -> int:
@@ -102,7 +109,7 @@ def _round_up(amount_bytes: int) -> int:
 
 
 def apply_limit(resource: Resource, memory: StoreMemory, limit_bytes: int) -> Resource:
-    """Return the resource as if its spec had this limit. A larger pod may find no room, so no pod stops before it."""
+    """Return the resource as if its spec had this limit. Old pods stop only after larger pods are ready."""
     if limit_bytes <= memory.base_bytes:
         return resource
     spec, amounts = resource.spec, build_memory_status(resource.spec, limit_bytes)

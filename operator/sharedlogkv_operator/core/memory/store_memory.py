@@ -10,9 +10,10 @@ from sharedlogkv_operator.core.children.memory import (
     parse_quantity,
     read_memory,
 )
+from sharedlogkv_operator.core.children.upgrade import GENERATION_LABEL
 from sharedlogkv_operator.core.json_fields import get_object
 from sharedlogkv_operator.core.model.outcome import Replicas
-from sharedlogkv_operator.core.model.pods import PodView
+from sharedlogkv_operator.core.model.pods import MEMORY_LABEL, PodView
 from sharedlogkv_operator.core.model.resource import Resource
 from sharedlogkv_operator.core.reasons import Reason
 
@@ -51,6 +52,7 @@ class StoreMemory:
         size_bytes: size of the store; None if no replica knows it.
         pods: the pods that are not terminating.
         obstacle: the reason why Kubernetes does not start a larger pod; empty if there is none.
+        is_spec_new: the spec has changed since the Deployment was written.
     """
 
     base_bytes: int
@@ -61,6 +63,7 @@ class StoreMemory:
     size_bytes: int | None = None
     pods: tuple[PodMemory, ...] = ()
     obstacle: str = ""
+    is_spec_new: bool = False
 
     @property
     def is_growing(self) -> bool:
@@ -72,7 +75,7 @@ def read_grown_limit(resource: Resource, replicas: Replicas | None) -> int | Non
     """Return the limit that the operator has set. The Deployment has it, and the status has a copy."""
     if replicas is None:
         return parse_quantity(str(get_object(resource.status, "memory").get("limit")))
-    return parse_quantity(replicas.deployment.grown_memory)
+    return parse_quantity(str(replicas.deployment.labels.get(MEMORY_LABEL)))
 
 
 def observe_memory(resource: Resource, replicas: Replicas | None) -> StoreMemory | None:
@@ -80,21 +83,29 @@ def observe_memory(resource: Resource, replicas: Replicas | None) -> StoreMemory
     spec, grown = resource.spec, read_grown_limit(resource, replicas)
     if grown is None and spec.autoscaling.max_memory is None:
         return None
-    given = read_memory(spec, "limits")
-    if not (given or grown) and replicas is not None:
-        given = min((_read_limit(pod) or 0 for pod in replicas.pods), default=None)
-    base = given or read_memory(spec, "requests") or MIN_ADVISED_BYTES
+    request, limit = read_memory(spec, "requests") or 0, read_memory(spec, "limits")
+    if not (limit or grown) and replicas is not None:
+        # A LimitRange may have given the pods a limit. A limit below the request is from an earlier spec.
+        smallest = min((_read_limit(pod) or 0 for pod in replicas.pods), default=0)
+        limit = smallest if smallest >= request else None
+    # Grown pods no longer show the LimitRange's limit. The guess stays below their limit, or it would undo the step.
+    base = limit or request or min(MIN_ADVISED_BYTES, grown // 2 if grown else MIN_ADVISED_BYTES)
     memory = StoreMemory(
         base_bytes=base,
         ceiling_bytes=max(base, spec.autoscaling.max_memory or 0),
         limit_bytes=max(base, grown or 0),
-        is_unlimited=not (given or grown),
+        is_unlimited=not (limit or grown),
         max_bytes=spec.max_bytes,
     )
     if replicas is None:
         return memory
     memory = replace(memory, pods=tuple(_observe_pod(pod, replicas, base) for pod in replicas.pods))
-    return replace(memory, size_bytes=_read_size(memory, replicas), obstacle=_find_obstacle(memory, replicas))
+    return replace(
+        memory,
+        size_bytes=_read_size(memory, replicas),
+        obstacle=_find_obstacle(memory, replicas),
+        is_spec_new=replicas.deployment.labels.get(GENERATION_LABEL) != str(resource.identity.generation),
+    )
 
 
 def _read_limit(pod: PodView) -> int | None:

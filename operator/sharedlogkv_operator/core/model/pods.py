@@ -4,7 +4,7 @@ The store's status quotes the problems, so that users need not search the pods f
 """
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from enum import Enum, auto
 from typing import Final
@@ -52,8 +52,8 @@ class DeploymentView:
         deadline_seconds: the progress deadline.
         is_overdue: the rollout has made no progress within the deadline.
         is_paused: no rollout proceeds until the Deployment is resumed.
-        pending_change: counts only without `is_observed`; see `core.children.template_tracker`.
-        grown_memory: value of `MEMORY_LABEL`; empty if it is not set.
+        pending_change: meaningful only if `is_observed` is False; see `core.children.template_tracker`.
+        labels: the Deployment's own labels.
     """
 
     is_observed: bool
@@ -67,7 +67,7 @@ class DeploymentView:
     is_overdue: bool = False
     is_paused: bool = False
     pending_change: PendingChange = PendingChange.TEMPLATE
-    grown_memory: str = ""
+    labels: JsonObject = field(default_factory=dict)
 
     @property
     def is_template_observed(self) -> bool:
@@ -143,7 +143,7 @@ def view_deployment(deployment: JsonObject) -> DeploymentView:
         deadline_seconds=_integer(spec.get("progressDeadlineSeconds")) or DEFAULT_DEADLINE_SECONDS,
         is_overdue=get_object(conditions, "Progressing").get("reason") == "ProgressDeadlineExceeded",
         is_paused=bool(spec.get("paused")),
-        grown_memory=str(get_object(metadata, "labels").get(MEMORY_LABEL, "")),
+        labels=get_object(metadata, "labels"),
     )
 
 
