@@ -9,9 +9,10 @@ import functools
 import hashlib
 import logging
 import ssl
-from collections.abc import Iterable
+import sys
+from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
 
 from sharedlogkv.inputs.certificate_names import NameMatch, match_name
 from sharedlogkv.inputs.files import Content, load_key_pair
@@ -232,6 +233,20 @@ def _switch_by_name(context: ssl.SSLContext, name: str, other: ssl.SSLContext) -
     context.sni_callback = switch
     # Otherwise a repeated ClientHello would call back into `context`, which a reload may have freed by then.
     other.sni_callback = lambda *_: None
+    if getattr(sys.unraisablehook, "func", None) is not _hide_bad_server_name:
+        sys.unraisablehook = functools.partial(_hide_bad_server_name, sys.unraisablehook)
+
+
+def _hide_bad_server_name(report: Callable[[Any], object], unraisable: Any) -> None:
+    """Pass an unraisable exception to `report`, unless a client's server name is not ASCII.
+
+    Python decodes the name before it calls `sni_callback`, and would print a traceback for each such handshake.
+    The handshake fails, so `TlsServer` counts and logs it.
+    """
+    traceback = unraisable.exc_traceback
+    is_in_handshake = traceback is not None and traceback.tb_frame.f_code is ssl.SSLObject.do_handshake.__code__
+    if not (is_in_handshake and unraisable.exc_type is UnicodeDecodeError):
+        report(unraisable)
 
 
 def _read_issuers(session: ssl.SSLObject) -> _CaKeys:

@@ -3,11 +3,13 @@
 import asyncio
 import socket
 import ssl
+import sys
+import weakref
 
 import pytest
 import pytest_asyncio
 
-from sharedlogkv_replica.aio.tls_server import Fallback
+from sharedlogkv_replica.aio.tls_server import Fallback, HandshakeFailure
 from tests.support.certificates import client_context, create_authority, issue
 from tests.support.eventually import eventually
 from tests.support.replica.tls_port import TlsPort
@@ -75,3 +77,18 @@ async def test_the_fallback_has_the_ports_protocols_and_client_cas(port, version
         await port.accepted[0].await_event("lost")
     with pytest.raises(ssl.SSLError, match="UNKNOWN_CA"), await connect(port, NAME, context) as client:
         await asyncio.to_thread(client.recv, 1)
+
+
+async def test_a_name_that_is_not_ascii_fails_the_handshake_without_a_traceback(port, monkeypatch):
+    printed = []
+    monkeypatch.setattr(sys, "unraisablehook", lambda unraisable: printed.append(unraisable.exc_type))
+    port.reload(build_fallback("renewed"))
+    hello = ssl.MemoryBIO()
+    with pytest.raises(ssl.SSLWantReadError):
+        client_context(port.ca).wrap_bio(ssl.MemoryBIO(), hello, server_hostname="stoore").do_handshake()
+    with socket.create_connection(port.address, timeout=10) as tcp:
+        tcp.sendall(hello.read().replace(b"stoore", "störe".encode()))
+        await eventually(lambda: port.tls.failures[HandshakeFailure.PROTOCOL])
+    assert printed == []
+    weakref.finalize(set(), b"\xff".decode, "ascii")  # the same error from another place
+    assert printed == [UnicodeDecodeError]
