@@ -157,6 +157,12 @@ def test_a_restart_fails_with_its_own_stall_and_not_with_an_earlier_one(cluster)
     assert cluster.run("restart", steps=steps) == ["1 the store shop is stalled (RolloutStalled: why)"]
 
 
+def test_a_restart_fails_at_once_if_a_stalled_store_gets_no_pods(cluster):
+    cluster.serve("")
+    cluster.stall("SpecInvalid")
+    assert cluster.refuse("restart") == "1 the store shop is stalled (SpecInvalid: why)"
+
+
 def test_a_foreign_or_paused_deployment_is_not_restarted(cluster):
     cluster.deployment["spec"]["paused"] = True
     assert "kubectl rollout resume" in cluster.refuse("restart")
@@ -299,3 +305,13 @@ def test_the_wait_outlasts_an_outage_and_ends_with_the_store(cluster):
 def test_kubectl_completes_the_commands(cluster, line, expected, capfd):
     virtual_time.run(show_completions(line.split(" ")))
     assert capfd.readouterr().out.split() == expected.split()
+
+
+@pytest.mark.parametrize("option", ["-n prod", "-nprod", "-n=prod", "--namespace=prod"])
+def test_the_completion_asks_the_given_namespace(option, monkeypatch, capfd):
+    async def get(kubectl, _):
+        return {"items": [{"metadata": {"name": "shop"}}] if "--namespace=prod" in kubectl.options else []}
+
+    monkeypatch.setattr(Kubectl, "get", get)
+    virtual_time.run(show_completions(["logs", *option.split(), ""]))
+    assert capfd.readouterr().out.split() == ["shop", ":4"]

@@ -43,6 +43,8 @@ async def _list_choices(typed: list[str], *, is_option: bool) -> Sequence[str] |
     given: dict[str, str] = {}
     while typed:
         name, equals, value = typed.pop(0).partition("=")
+        if len(name) > len("-n") and name[:2] in parser._option_string_actions:  # such as -nprod
+            name, equals, value = name[:2], "=", name[2:]
         option, expected = parser._option_string_actions.get(name), _find_positional(parser, given)
         if option is not None and option.nargs is None:
             if not equals and not typed:

@@ -24,7 +24,7 @@ POLL_SECONDS: Final = 1.0
 OPERATOR_SECONDS: Final = 90.0
 """The longest wait for the operator's answer. It tries a transfer for 60 s, and may first have to get its Lease."""
 
-_PASSING_REASONS: Final = ("Progressing", "RollingOut", "ScalingDown", "ReplicasNotReady")
+_TRANSIENT_REASONS: Final = ("Progressing", "RollingOut", "ScalingDown", "ReplicasNotReady")
 
 ReadState = Callable[[], Awaitable[StoreState]]
 
@@ -37,7 +37,7 @@ async def run_operation(arguments: Namespace) -> None:
     operation = _choose_operation(arguments.command, state, pod=getattr(arguments, "pod", None))
     while (patch := operation.plan(state)) is not None:
         if patch.stops_pods_unchecked and state.ready_pods:
-            await _ask_replicas(store, state, arguments)
+            await _require_rebuildable_replicas(store, state, arguments)
         if await _write(store, patch):
             break
         state = await read()
@@ -52,7 +52,7 @@ async def run_operation(arguments: Namespace) -> None:
     except NotPromoted as error:
         raise await _explain(store, error) from error
     ready = state.find_condition("Ready")
-    if ready and ready["status"] != "True" and ready["reason"] not in _PASSING_REASONS:
+    if ready and ready["status"] != "True" and ready["reason"] not in _TRANSIENT_REASONS:
         streams.note(f"warning: the store is not Ready ({state.describe_condition('Ready')})")
     leader = state.leader if state.leader in state.ready_pods else None
     results.show(arguments, [done.message], {**document, "done": True, "pods": state.ready_pods, "leader": leader})
@@ -83,7 +83,7 @@ def _is_leftover(pod: Manifest) -> bool:
     return pod["status"].get("phase") in ("Succeeded", "Failed") and "deletionTimestamp" not in pod["metadata"]
 
 
-async def _ask_replicas(store: StoreResource, state: StoreState, arguments: Namespace) -> None:
+async def _require_rebuildable_replicas(store: StoreResource, state: StoreState, arguments: Namespace) -> None:
     """Raise `CommandFailed` unless each ready replica can be rebuilt. The operator may be down, or a pass behind."""
     rule = "stops pods before new ones are ready (spec.rollout), so its replicas must rule out a last copy"
     try:
@@ -91,7 +91,8 @@ async def _ask_replicas(store: StoreResource, state: StoreState, arguments: Name
             statuses, errors = await fetch_statuses(store, state.ready_pods, credentials)
     except CommandFailed as error:
         raise state.build_refusal(f"{rule}: {error}", error.status) from error
-    for pod, failure in errors.items():
+    if errors:
+        pod, failure = next(iter(errors.items()))
         raise state.build_refusal(f"{rule}: {pod}: {failure}", failure.status)
     for pod, status in statuses.items():
         if status.get("map", {}).get("lastCopy") or status["log"]["unavailableSeconds"]:

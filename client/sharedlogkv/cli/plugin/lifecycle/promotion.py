@@ -35,7 +35,10 @@ class Promote:
 
     def __init__(self, before: StoreState, *, pod: str | None) -> None:
         _require_election(before)
-        self._pod = _find_pod(before, pod) if pod else before.annotations.get(ANNOTATION) or _choose_follower(before)
+        if pod:
+            self._pod = _find_pod(before, pod)
+        else:  # Join a transfer in progress.
+            self._pod = before.annotations.get(ANNOTATION) or _choose_follower(before)
 
     def plan(self, state: StoreState) -> Patch | None:
         """Also ask for a pod that seems to lead, because the status may be outdated."""

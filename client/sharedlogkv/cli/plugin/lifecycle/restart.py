@@ -28,7 +28,7 @@ class Restart:
         if self._is_needless:
             return None
         state.require_unpaused()
-        _require_free_rollout(state)
+        _require_possible_rollout(state)
         if _read_annotation(state) != _read_annotation(self._before):
             return None
         unavailable = state.deployment["spec"]["strategy"].get("rollingUpdate", {}).get("maxUnavailable")
@@ -42,7 +42,7 @@ class Restart:
         """Follow the latest rollout, which may have replaced the requested one."""
         if self._is_needless:
             return Done(f"{state.name} is suspended, and has no pod to restart")
-        _require_free_rollout(state)
+        _require_possible_rollout(state)
         if (latest := _read_annotation(state)) == _read_annotation(self._before):
             raise state.build_refusal(f"was not restarted: `kubectl rollout undo` or its spec has reset {ANNOTATION}")
         status, pods = state.deployment.get("status", {}), [pod["metadata"] for pod in state.pods]
@@ -51,7 +51,7 @@ class Restart:
         if status.get("observedGeneration") == state.deployment["metadata"]["generation"]:
             if not old and 0 < state.wanted == ready == len(state.pods) == status.get("updatedReplicas"):
                 return Done(f"{state.name} is restarted, and has {format_count(ready, 'ready replica')}")
-            # The store's condition may be from before the restart, and the Deployment's deadline ignores a long replay.
+            # Both must hold: the stall may be older than the restart, and a long replay also misses the deadline.
             is_overdue = any(each.get("reason") == "ProgressDeadlineExceeded" for each in status.get("conditions", ()))
             if is_overdue and state.find_stall() in ("RolloutStalled", "MemoryTooLow"):
                 raise state.build_stall_failure()
@@ -59,7 +59,7 @@ class Restart:
         return Pending(counts + state.describe_trouble())
 
 
-def _require_free_rollout(state: StoreState) -> None:
+def _require_possible_rollout(state: StoreState) -> None:
     state.require_no_last_copy()
     if state.is_suspended:
         raise state.build_refusal("is being suspended; `kubectl slkv resume` starts new pods")
@@ -67,6 +67,8 @@ def _require_free_rollout(state: StoreState) -> None:
         raise state.build_refusal("has no Deployment; `kubectl slkv status` says why", ExitStatus.UNAVAILABLE)
     if state.deployment["spec"].get("paused"):
         raise state.build_refusal("has a paused Deployment; `kubectl rollout resume` ends the pause")
+    if not state.wanted and state.find_stall():  # The operator will start no pod.
+        raise state.build_stall_failure()
 
 
 def _read_annotation(state: StoreState) -> object:

@@ -86,8 +86,8 @@ class StoreState:
         if not self.is_reconciled or stalled.get("status") != "True":
             return None
         may_grow = "maxMemory" in self.resource["spec"].get("autoscaling", {})
-        is_cured = stalled["reason"] == "MemoryTooLow" and may_grow and not self.find_condition("MemoryLimited")
-        return None if is_cured else str(stalled["reason"])
+        will_grow = stalled["reason"] == "MemoryTooLow" and may_grow and not self.find_condition("MemoryLimited")
+        return None if will_grow else str(stalled["reason"])
 
     def describe_trouble(self) -> str:
         """Return the state of a pod that can't start, as a suffix for a message."""
