@@ -49,7 +49,7 @@ from sharedlogkv_operator.core.reasons import Reason
 Handshake = Callable[[bytes, str | None, Certificates, Certificates], str | None]
 """See `clients.handshake.try_handshake`."""
 
-NOTICE: Final = "CertificateLimited"
+_NOTICE_TYPE: Final = "CertificateLimited"
 
 _REPAIR: Final = (
     "Let the operator write the store's Secrets: end a pause, delete an immutable or foreign Secret, and stop webhooks "
@@ -78,7 +78,7 @@ class ClientReport:
             problem = None
         elif replicas is not None and replicas.lacks_service_certificate and self.old_replica_problem:
             problem, notice = self.old_replica_problem, None
-        return replace(outcome, client_problem=problem, notices={**outcome.notices, NOTICE: notice})
+        return replace(outcome, client_problem=problem, notices={**outcome.notices, _NOTICE_TYPE: notice})
 
 
 def parse_last_report(resource: Resource) -> ClientReport:
@@ -91,7 +91,7 @@ def parse_last_report(resource: Resource) -> ClientReport:
 
     return ClientReport(
         find("Available", Reason.CERTIFICATE_INVALID, Reason.CREDENTIALS_INVALID),
-        find(NOTICE, Reason.CERTIFICATE_EXPIRING, Reason.SERVICE_NAME_MISSING),
+        find(_NOTICE_TYPE, Reason.CERTIFICATE_EXPIRING, Reason.SERVICE_NAME_MISSING),
     )
 
 
@@ -164,15 +164,18 @@ def _find_login_flaw(resource: Resource, logins: Logins, user: str, entries: Ent
 
 
 def _check_trust(secrets: StoreSecrets, served: ServedCertificate, clients: Mapping[str, Entries]) -> ClientReport:
-    """Judge the certificate with the CAs of each client. Blame its Secret if the CAs that it should have would do."""
+    """Judge the certificate with the CAs in each client's Secret.
+
+    After a rejection, try the CAs that the operator would write. If they work, the client's Secret is at fault.
+    """
     judge = functools.cache(lambda bundle: served.judge(parse_bundle(bundle), secrets.now))
     admin, notice = secrets.resource.identity.name_secret(SecretRole.ADMIN), None
     for name, entries in clients.items():
         for entry in (CA_ENTRY,) if name == admin else (CA_ENTRY, CA_VARIABLE_ENTRY):
             finding = judge(entries.get(entry, b""))
             if _is_invalid(finding):
-                if _is_invalid(at_best := judge(secrets.build_address_entries()[CA_ENTRY])):
-                    return ClientReport(at_best)
+                if _is_invalid(after_repair := judge(secrets.build_address_entries()[CA_ENTRY])):
+                    return ClientReport(after_repair)
                 message = f"{entry} of the Secret {name} lacks the CA of the replicas' certificate. {_REPAIR}"
                 return ClientReport(Finding(Reason.CREDENTIALS_INVALID, message))
             notice = notice or finding
