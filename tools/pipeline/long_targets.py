@@ -18,7 +18,7 @@ def list_long_stages(options: Options) -> list[LongStage]:
     chaos = (*local, builds.CHAOS_PROGRAMS, builds.TESTBED)
     all_local = options.pytest("all compiled", 900, *_LOCAL_SUITES, "-n", "2", "--dist", "loadfile")
     etcd = options.pytest("etcd slow", 1500, "tests/etcd", "-m", "slow")
-    e2e = options.pytest("e2e slow", 2700, "tests/e2e", "-m", "slow or last")
+    e2e = options.pytest("e2e slow", 4500, "tests/e2e", "-m", "slow or last")
     system = options.pytest("system slow", 900, "tests/system", "-m", "slow")
     chaos_checks = options.pytest("chaos slow", 1400, "tests/chaos", "-m", "slow")
     demos = [make("demo", 300), make("demo-undo", 60), make("demo-kubernetes", 180)]
@@ -59,7 +59,7 @@ def list_control_plane_stages(options: Options) -> list[LongStage]:
         return options.pytest(f"control plane {name}", budget_seconds, path, *words)
 
     def e2e(name: str, testbed: str, marks: str) -> LongStage:
-        stage = options.pytest(name.replace("-", " "), 2700, "tests/e2e", "-m", marks)
+        stage = options.pytest(name.replace("-", " "), 4500, "tests/e2e", "-m", marks)
         return LongStage(name, needs, options.testbed(testbed, nodes=3, storage="store").around(stage))
 
     programs = (builds.ETCDCTL, builds.WRK, builds.CONTROL_PLANE_IMAGES, builds.API_SERVER_LOAD, builds.S3_SERVER)

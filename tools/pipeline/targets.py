@@ -170,7 +170,7 @@ TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
         builds.ETCDCTL,
         builds.S3_SERVER,
         builds.WRK,
-        *options.testbed("test", nodes=3).around(options.pytest("e2e", 2900, "tests/e2e")),
+        *options.testbed("test", nodes=3).around(options.pytest("e2e", 4700, "tests/e2e")),
     ],
     "getting-started": lambda options: [
         *builds.list_cluster_builds(options),

@@ -61,6 +61,7 @@ from sharedlogkv_operator.core.topic.topic_check import (
     decide_rollout,
     judge_topic,
 )
+from sharedlogkv_operator.core.upgrade.cron_job import add_settings_label, needs_cron_job_write
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.rollout_pause import RolloutPause
 from sharedlogkv_operator.reconcile.schedule import SOON_SECONDS
@@ -192,9 +193,9 @@ class Children:
         """Apply or delete the CronJob, and add a failure to the outcome as a problem of the backups alone."""
         wanted = self._build_cron_job(self._upgrades.keep_image(resource))
         finding = await _catch_failure(self._adopt(resource, ["CronJob"]))
-        finding = finding or await _catch_failure(
-            self._write_outdated(resource, self._select(resource, "CronJob", wanted))
-        )
+        needs_write = partial(needs_cron_job_write, resource, is_waiting=self._upgrades.is_waiting(resource))
+        group = replace(self._select(resource, "CronJob", wanted), needs_write=needs_write)
+        finding = finding or await _catch_failure(self._write_outdated(resource, group))
         if finding is None:
             return outcome
         if wanted is not None:
@@ -420,6 +421,8 @@ class Children:
         if manifest is None:
             await self._kube.delete_child(change.kind, identity.namespace, identity.name, uid=str(live_metadata["uid"]))
             return None
+        if change.kind == "CronJob":
+            manifest = add_settings_label(resource, manifest)
         if change.kind == "Deployment":
             manifest = add_upgrade_labels(resource, manifest, live or {}, turn, now=self._now())
         if change.kind == "Deployment" and resource.spec.is_autoscaled:

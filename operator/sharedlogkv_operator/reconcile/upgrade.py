@@ -124,6 +124,10 @@ class UpgradeGate:
         except (KubeRefused, KubeUnavailable):
             return outcome
 
+    def is_waiting(self, resource: Resource) -> bool:
+        """Return True if the store is known to need the upgrade."""
+        return self._needs.get(resource.identity.key) in (Need.WAITING, Need.UNABLE)
+
     def keep_image(self, resource: Resource) -> Resource:
         """Return the resource for building Jobs. Until its upgrade, its `spec.image` is the image of its replicas."""
         view = self._views.get(resource.identity.key)
@@ -171,7 +175,7 @@ class UpgradeGate:
                 await self._read(store)
             self._listed_at = now
         self._first_listed_at = self._first_listed_at or now
-        # A store whose passes all fail must not keep the others waiting for ever.
+        # If all passes of a store fail, its need stays unknown. The others then wait only until the timeout.
         default = Need.UNKNOWN if now < self._first_listed_at + self._pace.timeout else Need.UNABLE
         needs = {key: self._needs.get(key, default) for key in self._views}
         return Fleet([self._views[key] for key in sorted(needs)], needs, self._image)

@@ -9,6 +9,7 @@ import random
 import pytest
 
 from sharedlogkv_operator.clients.replicas import ReplicaStatus
+from sharedlogkv_operator.core.backup import job_manifests
 from sharedlogkv_operator.core.children import manifests
 from sharedlogkv_operator.core.errors import KubeRefused
 from tests.support.operator.fakes import never
@@ -60,6 +61,7 @@ async def test_a_failed_template_reaches_no_other_store_even_if_it_is_scaled(mon
     fleet.fates = dict.fromkeys("abc", "crash")
     with monkeypatch.context() as patch:
         patch.setattr(manifests, "TERMINATION_GRACE_SECONDS", 7777777)
+        patch.setattr(job_manifests, "BACKUP_RETRIES", 7777777)
         await fleet.upgrade("1", rounds=2)
         fleet.change("b", replicas=4)
         await fleet.run(3)
@@ -81,6 +83,7 @@ async def test_waiting_stores_follow_their_specs_with_their_image():
     fleet.change("c", suspend=False)
     assert await fleet.run(2) == "a"
     assert (fleet.reached("team"), fleet.deployed("b")["replicas"], fleet.deployed("c")["replicas"]) == ("b", 2, 1)
+    assert fleet.kube.children["CronJob", "demo", "c"]["spec"]["suspend"] is False
 
 
 async def test_new_recreated_and_unpinned_deployments_get_the_image_that_works():

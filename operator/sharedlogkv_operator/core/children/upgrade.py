@@ -22,7 +22,7 @@ TEMPLATE_LABEL: Final = f"{constants.GROUP}/applied-template"
 """The digest of the pod template that the operator has built."""
 
 SETTINGS_LABEL: Final = f"{constants.GROUP}/applied-settings"
-"""The digest of the stored spec without `NON_POD_FIELDS`. It is the same in every release of the operator."""
+"""The digest of the stored fields that the child's pods are built from. It is the same in every release."""
 
 PINNED_LABEL: Final = f"{constants.GROUP}/applied-pinned-image"
 """Present if the image is from `spec.image`."""

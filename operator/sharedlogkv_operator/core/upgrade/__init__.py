@@ -6,5 +6,6 @@
 | `core.upgrade.trial` | judges the *trial* of one store: the rollout in its turn, and the soak time after it |
 | `core.upgrade.store_view` | sums up one store for the decisions about all stores |
 | `core.upgrade.fleet` | decides which store is next, and whether the upgrade is halted |
+| `core.upgrade.cron_job` | leaves the CronJob of a waiting store alone |
 | `reconcile.upgrade` | reads the stores, and lets one pass at a time decide |
 """
