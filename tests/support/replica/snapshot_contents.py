@@ -67,7 +67,8 @@ DECISIONS = {
         "_map data_bytes key_sum leases own_records quotas",
         {
             SETTING: "max_bytes",
-            PROCESS: "_loader garbage skipped_records records_without_rev digests_at_headers sums_load load_base",
+            PROCESS: "_loader garbage skipped_records records_without_rev digests_at_headers sums_load load_base "
+            "refused_bytes",
             REFUSED: "foreign",
             CLEARED_BY_ROLLOUT: "left_out",
         },

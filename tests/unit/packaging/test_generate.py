@@ -6,6 +6,7 @@ import pytest
 
 from sharedlogkv_operator.reconcile import legacy as operator_legacy
 from sharedlogkv_replica import legacy as replica_legacy
+from tools.generate import runbook
 from tools.generate.__main__ import PAGES_WITH_TABLES, VERSION_PLACES, fill_tables, set_version
 from tools.generate.tables import TABLES
 from tools.project import REPOSITORY, VERSION
@@ -20,7 +21,7 @@ def test_an_old_version_is_replaced_in_each_place(name, before):
 
 def test_each_table_has_one_place():
     pages = "".join((REPOSITORY / name).read_text() for name in PAGES_WITH_TABLES)
-    assert sorted(re.findall(r"<!-- generated: (.+) -->", pages)) == sorted(TABLES)
+    assert sorted(re.findall(r"<!-- generated: (.+) -->", pages)) == sorted([*TABLES, *runbook.BLOCKS])
 
 
 def test_an_edited_table_is_written_again_and_the_text_around_it_stays():
