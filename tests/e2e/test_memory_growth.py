@@ -87,6 +87,20 @@ def test_the_old_pod_serves_until_the_quota_allows_a_larger_one(make_store: Call
     assert list_limits(store) in (["512Mi"], ["1Gi"])  # a steady fill may take two steps at once
 
 
+@pytest.mark.faults
+def test_the_old_pod_serves_until_a_node_takes_a_larger_one(make_store: Callable[[str], Store]) -> None:
+    store = start(make_store("crowded"), replicas=1)
+    pods = store.pods()
+    store.cluster.kubectl("cordon", "--selector=kubernetes.io/hostname")
+    try:
+        assert all(write_mebibyte(store, number) == {204} for number in range(95))
+        assert "Unschedulable" in await_reason(store, "MemoryLimited", "MemoryUnavailable")["message"]
+        assert (write_mebibyte(store, 95), [pod for pod in store.pods() if pod.is_ready]) == ({204}, pods)
+    finally:
+        store.cluster.kubectl("uncordon", "--selector=kubernetes.io/hostname")
+    assert not condition_of(store.await_ready(), "MemoryLimited")
+
+
 def test_a_small_store_grows_for_a_restore_and_for_a_start(make_store: Callable[[str], Store]) -> None:
     source = make_store("source")
     source.apply(replicas=1)
