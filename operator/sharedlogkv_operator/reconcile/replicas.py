@@ -188,7 +188,7 @@ class ReplicaObserver:
         return self._logins.get(key)
 
     def forget(self, namespace: str, name: str) -> None:
-        """Drop what is known of a store that no longer exists."""
+        """Drop the cached state of a store that no longer exists."""
         self._logins.pop((namespace, name), None)
         self._templates.forget(namespace, name)
 

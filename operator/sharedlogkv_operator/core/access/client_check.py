@@ -150,7 +150,7 @@ def find_next_change(secrets: StoreSecrets, *, latest: datetime) -> datetime:
 
 
 def _find_login_flaw(resource: Resource, logins: Logins, user: str, entries: Entries) -> str | None:
-    """Return what is wrong with a client's Secret except for its CAs, and what to do."""
+    """Return the problem of a client's Secret, with its remedy. The CAs are not checked."""
     if not entries:
         return f"is missing, empty or not the store's own. {_REPAIR}"
     token = parse_token(entries.get(TOKEN_ENTRY)) or b""
