@@ -41,7 +41,8 @@ RUN [ "$COMPILE" != 0 ] || exit 0; \
 COPY setup.py ./
 COPY client/sharedlogkv/*.py client/sharedlogkv/
 COPY client/sharedlogkv/inputs client/sharedlogkv/inputs
-COPY client/sharedlogkv/kafka client/sharedlogkv/kafka
+COPY client/sharedlogkv/network client/sharedlogkv/network
+COPY server-common server-common
 COPY replica replica
 # Optional path of a mounted build of these sources (`make compiled`), for COMPILE=0. The cache does not see a mount's
 # content, so each build needs a path of its own.

@@ -101,11 +101,12 @@ lint: venv ## Lint
 
 .PHONY: types
 types: venv ## Check the types of the sources, the demo and the tools
-	$(BIN)/mypy client operator replica demo tools
+	$(BIN)/mypy client operator replica server-common demo tools
 
 .PHONY: layers
 layers: venv ## Check the import layers
-	$(BIN)/lint-imports
+	@# Only the imported package knows both of its folders.
+	PYTHONPATH=client:server-common $(BIN)/python -c 'import sharedlogkv, importlinter.cli as cli; cli.lint_imports_command()'
 
 .PHONY: workflows
 workflows: ## Check the GitHub Actions workflows

@@ -286,7 +286,7 @@ def extensions() -> list[Extension]:
     missing = [name for name in DEPENDENCIES if importlib.util.find_spec(name) is None]
     if missing:
         sys.exit(f"SHAREDLOGKV_COMPILE: {', '.join(missing)} must be installed as well, as in constraints.txt")
-    os.environ["MYPYPATH"] = "client"  # for the types of sharedlogkv.inputs
+    os.environ["MYPYPATH"] = f"client{os.pathsep}server-common"  # for the types of the shared modules
     sources = [f"replica/sharedlogkv_replica/{module}.py" for module in COMPILED]
     # The generated code mostly calls Python's C API, so higher levels of optimization only take longer to compile.
     modules = mypycify(

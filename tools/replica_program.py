@@ -97,8 +97,9 @@ def digest_of_sources() -> str:
 
 def _inputs() -> Iterator[Path]:
     yield from (REPOSITORY / "constraints.txt", REPOSITORY / "setup.py")
-    for pattern in ("*.py", "inputs/*.py", "kafka/**/*.py"):
+    for pattern in ("*.py", "inputs/*.py", "network/*.py"):
         yield from sorted((REPOSITORY / "client/sharedlogkv").glob(pattern))
+    yield from sorted((REPOSITORY / "server-common").rglob("*.py"))
     yield from sorted(file for file in _PACKAGE.rglob("*") if file.is_file() and "__pycache__" not in file.parts)
 
 

@@ -16,7 +16,7 @@ PYTHON: Final = _DEBIAN_PYTHON if _DEBIAN_PYTHON.exists() else Path(sys.executab
 
 def build_replica_command(checkout: Path) -> list[str]:
     """Return the words that start the compiled replica of a checkout with `PYTHON`."""
-    folders = ("build/compiled", "client", f".venv/lib/{_NAME}/site-packages")
+    folders = ("build/compiled", "client", "server-common", f".venv/lib/{_NAME}/site-packages")
     path = ":".join(str(checkout / folder) for folder in folders)
     return [
         "env",

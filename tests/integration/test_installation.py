@@ -40,7 +40,7 @@ def environ():
 def repository(tmp_path_factory):
     """A git repository with the sources as they are now."""
     folder = tmp_path_factory.mktemp("repository")
-    for name in ("client", "operator", "replica"):
+    for name in ("client", "operator", "replica", "server-common"):
         shutil.copytree(
             REPOSITORY / name, folder / name, ignore=shutil.ignore_patterns("__pycache__", "build", "*-info")
         )
@@ -129,6 +129,7 @@ def test_the_client_can_be_installed_alone(repository, tmp_path, environ):
     assert read_version(programs / "slkv", environ) == name_version(repository)
     installed = run(UV, "pip", "freeze", f"--python={programs}/python", environ=environ)
     assert ("aiohttp" in installed, "kafka" in installed, "kubernetes" in installed) == (True, False, False)
+    assert [path.name for path in programs.parent.glob("lib/*/site-packages/sharedlogkv/[ik]*")] == ["inputs"]
     slkv = str(Path(sys.executable).with_name("slkv"))
     with started([slkv, "serve", "--port=0", "--etcd-port=0"], tmp_path, environ) as line:
         url = re.search(r"http://[\d.:]+", line)[0]
@@ -148,7 +149,7 @@ def test_the_client_alone_asks_for_the_same_versions():
 
 @pytest.mark.parametrize("words", [["sharedlogkv.cli", "ls"], ["sharedlogkv_replica"], ["sharedlogkv_operator"]])
 def test_a_missing_dependency_is_one_line_of_advice(words):
-    paths = os.pathsep.join(str(REPOSITORY / name) for name in ("client", "operator", "replica"))
+    paths = os.pathsep.join(str(REPOSITORY / name) for name in ("client", "operator", "replica", "server-common"))
     command = [sys.executable, "-S", "-m", *words]  # -S hides the installed packages
     done = subprocess.run(command, env={"PYTHONPATH": paths}, capture_output=True, text=True, check=False)
     assert done.returncode == 1

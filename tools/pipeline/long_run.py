@@ -14,7 +14,7 @@ from tools.project import REPOSITORY
 from tools.testbed import layout
 
 PRODUCT: Final = (
-    *("client", "operator", "replica", "charts", "crds", "dist"),
+    *("client", "operator", "replica", "server-common", "charts", "crds", "dist"),
     *("Dockerfile", "constraints.txt", "pyproject.toml", "setup.py"),
 )
 """The files that users get. A change of the tests or the manual keeps the results."""

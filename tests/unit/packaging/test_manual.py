@@ -28,7 +28,7 @@ def test_no_link_is_broken():
 
 
 def test_the_pages_that_the_product_names_exist():
-    folders = ("charts", "client", "crds", "demo", "dist", "examples", "operator", "replica", "tools")
+    folders = ("charts", "client", "crds", "demo", "dist", "examples", "operator", "replica", "server-common", "tools")
     mentions = [
         (file, link)
         for file in FILES

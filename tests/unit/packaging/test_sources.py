@@ -34,7 +34,7 @@ print(operator.__file__, operator.add(1, 2))
     assert shown[1] == "3"
 
 
-@pytest.mark.parametrize("folder", ["client", "operator", "replica"])
+@pytest.mark.parametrize("folder", ["client", "operator", "replica", "server-common"])
 def test_a_source_root_holds_packages_only(folder: str) -> None:
     assert [p.name for p in (REPOSITORY / folder).glob("*.py")] == []
 

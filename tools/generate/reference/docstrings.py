@@ -13,7 +13,9 @@ from tools.project import REPOSITORY
 def read_source(module: str) -> str:
     """Return the source of a module of the product, by its dotted name."""
     name = module.replace(".", "/")
-    candidates = itertools.product(("client", "operator", "replica"), (f"{name}.py", f"{name}/__init__.py"))
+    candidates = itertools.product(
+        ("client", "operator", "replica", "server-common"), (f"{name}.py", f"{name}/__init__.py")
+    )
     (path,) = (path for root, file in candidates if (path := REPOSITORY / root / file).exists())
     return path.read_text()
 
