@@ -154,7 +154,7 @@ COMPILED = (
     "http_server/urls",
     #
     "log/kafka/decode",
-    "log/kafka/produce",
+    "log/kafka/encode",
     #
     "peers/client_connection",
     "peers/forwarded_writes",

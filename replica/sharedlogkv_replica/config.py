@@ -34,14 +34,13 @@ from sharedlogkv.inputs.typed import (
     parse_size,
     parse_word,
 )
-from sharedlogkv.kafka.login import MECHANISMS, AwsIam, Google, parse_extensions
+from sharedlogkv.kafka.login import DEFAULT_CLIENT_ID, MECHANISMS, AwsIam, Google, parse_extensions
 from sharedlogkv.kafka.topic_settings import parse_declared
 from sharedlogkv_replica.core.lost_revisions import MAX_LOST_REVISION
 from sharedlogkv_replica.core.reads.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.writes.branch_rules import MAX_OPERATIONS
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import ConfigError
-from sharedlogkv_replica.log.kafka.protocol import DEFAULT_CLIENT_ID
 from sharedlogkv_replica.log.kafka.security import KafkaSecurity, TokenEndpoint
 from sharedlogkv_replica.log.open import complete_log_url
 from sharedlogkv_replica.peers.address import complete_address

@@ -21,7 +21,6 @@ from sharedlogkv_replica import legacy
 from sharedlogkv_replica.app import App
 from sharedlogkv_replica.config import Config, find_unknown_variables, parse_config
 from sharedlogkv_replica.errors import ConfigError
-from sharedlogkv_replica.log.open import complete_log_url
 
 logger = logging.getLogger(__name__)
 
@@ -74,8 +73,6 @@ async def _run_app(app: App, config: Config) -> None:
 def list_late_modules(config: Config) -> list[str]:
     """Return the modules that the replica may need, but not for its start. Their users import them on demand."""
     names = ["prometheus_client"]
-    if complete_log_url(config.log).startswith("kafka:"):
-        names.append("sharedlogkv_replica.log.kafka.aiokafka_parts")
     if config.etcd_port is not None:
         names.append("sharedlogkv_replica.etcd_api.gateway.websocket")
     return names

@@ -11,8 +11,10 @@ import struct
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
+from sharedlogkv.kafka.cluster.address import Address
+from sharedlogkv.kafka.cluster.connection import BrokerConnection
+from sharedlogkv.kafka.cluster.metadata import PartitionMetadata
 from sharedlogkv_replica.core.control_records import ProducerIdentity
-from sharedlogkv_replica.log.kafka.protocol import Address, BrokerConnection, PartitionMetadata
 
 ADDRESS = Address("model", 9092)
 _HEADER = struct.Struct(">qiibIhiqqqhii")

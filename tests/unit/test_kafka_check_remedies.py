@@ -5,9 +5,9 @@ import ssl
 import pytest
 from aiokafka.errors import KafkaConnectionError, SaslAuthenticationFailed, UnsupportedSaslMechanismError
 
+from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv.kafka.login import IdentityToken, Login, OAuthBearer, Password, Tls
 from sharedlogkv_replica.kafka_check.remedies import explain_failures
-from sharedlogkv_replica.log.kafka.protocol import Address
 
 TLS = Tls(None, None, None)
 PASSWORD = Login(TLS, Password("PLAIN", "alice", "secret"))

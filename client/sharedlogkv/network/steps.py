@@ -38,7 +38,7 @@ class Attempt:
 
     Attributes:
         server: host and port, for messages.
-        number: counts the attempts since the last success, from 0. Each begins with another address of the name.
+        number: selects the address of the name that is tried first. Raise it after a failure.
         step: the current step.
         step_began: the beginning of this step, by the event loop's clock.
         seconds: the duration of each step that has succeeded.

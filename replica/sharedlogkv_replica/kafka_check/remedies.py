@@ -10,9 +10,9 @@ from typing import Final
 
 from confluent_kafka import KafkaError
 
+from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv.kafka.errors import ClientRefused, EndpointUnavailable, EndpointUntrusted, NoToken
 from sharedlogkv.kafka.login import Login, Password
-from sharedlogkv_replica.log.kafka.protocol import Address
 
 _TOKEN_REMEDIES: Final[Mapping[type[NoToken], str]] = {
     NoToken: "; check the URL of the token endpoint",

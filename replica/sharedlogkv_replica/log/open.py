@@ -10,7 +10,6 @@ from sharedlogkv.inputs import typed
 from sharedlogkv_replica.errors import ConfigError
 from sharedlogkv_replica.log.base import SharedLog
 from sharedlogkv_replica.log.file import FileLog, parse_path
-from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location
 from sharedlogkv_replica.log.kafka.security import PLAINTEXT, KafkaSecurity, choose_client_id
 from sharedlogkv_replica.log.memory import MemoryLog, MemoryPartition
 
@@ -92,6 +91,9 @@ def open_log(
         return MemoryLog(partition, expected_id=expected_id)
     if url.startswith("file:"):
         return FileLog(parse_path(url), expected_id=expected_id, creates=True, batch_limit_bytes=batch_limit_bytes)
+    # Other logs start sooner without the Kafka libraries.
+    from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location  # noqa: PLC0415
+
     location = parse_location(url)
     security = security.for_brokers(location.bootstrap_servers, location.protocols)
     properties = security.read_properties()

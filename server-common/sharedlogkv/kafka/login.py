@@ -9,6 +9,9 @@ from dataclasses import dataclass, field
 from typing import ClassVar, Final
 
 PASSWORD_MECHANISMS: Final = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
+DEFAULT_CLIENT_ID: Final = "sharedlogkv"
+"""Quotas and the brokers' logs name a client by its id."""
+
 OAUTHBEARER: Final = "OAUTHBEARER"
 MECHANISMS: Final = (*PASSWORD_MECHANISMS, OAUTHBEARER)
 AWS_AUDIENCE: Final = "sts.amazonaws.com"

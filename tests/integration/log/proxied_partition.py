@@ -5,13 +5,16 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import Final
 
+from sharedlogkv.kafka.cluster.address import Address
+from sharedlogkv.kafka.cluster.connection import BrokerConnection
+from sharedlogkv.kafka.cluster.handshake import connect
 from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.kafka.delivery import BatchDelivery
+from sharedlogkv_replica.log.kafka.encode import build_batch
 from sharedlogkv_replica.log.kafka.log import parse_location
 from sharedlogkv_replica.log.kafka.partition_leader import PartitionLeader
-from sharedlogkv_replica.log.kafka.protocol import Address, BrokerConnection, build_batch, connect
 from tests.support.log.broker_connection import wait_for_connection
 from tests.support.log.kafka import KafkaSite
 from tests.support.log.site import DEADLINE_SECONDS

@@ -6,7 +6,8 @@ import ssl
 
 import pytest
 
-from sharedlogkv_replica.log.kafka.protocol import Address, connect
+from sharedlogkv.kafka.cluster.address import Address
+from sharedlogkv.kafka.cluster.handshake import connect
 from tests.support.certificates import create_authority, issue
 
 

@@ -9,9 +9,11 @@ from typing import Final
 import pytest
 import uvloop
 
+from sharedlogkv.kafka.cluster.address import Address
+from sharedlogkv.kafka.cluster.connection import BrokerConnection
 from sharedlogkv_replica.core.records import Entry
+from sharedlogkv_replica.log.kafka.encode import NO_PRODUCER, build_batch
 from sharedlogkv_replica.log.kafka.log import parse_location
-from sharedlogkv_replica.log.kafka.protocol import NO_PRODUCER, Address, BrokerConnection, build_batch
 from tests.integration.log.proxied_partition import connect_directly
 from tests.support.certificates import client_context, create_authority, issue
 from tests.support.eventually import eventually

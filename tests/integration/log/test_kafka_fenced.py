@@ -12,6 +12,7 @@ import pytest
 import pytest_asyncio
 from confluent_kafka import KafkaError
 
+from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.records import BARRIER_KEY, Entry, Offset, Position
 from sharedlogkv_replica.errors import Fenced, LogRefused, LogUnavailable, OutcomeUnknown
@@ -19,7 +20,6 @@ from sharedlogkv_replica.log.continuity import Continuity
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim, FencedWriter, NoFence
 from sharedlogkv_replica.log.kafka import delivery
 from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location
-from sharedlogkv_replica.log.kafka.protocol import Address
 from tests.integration.log.proxied_partition import ProxiedPartition, connect_directly, proxied
 from tests.support.eventually import eventually
 from tests.support.log.fenced_contract import CLAIM_KEY, claim, contents

@@ -3,7 +3,9 @@
 import time
 from collections.abc import Mapping
 
-from sharedlogkv_replica.log.kafka.protocol import Address, BrokerConnection, connect
+from sharedlogkv.kafka.cluster.address import Address
+from sharedlogkv.kafka.cluster.connection import BrokerConnection
+from sharedlogkv.kafka.cluster.handshake import connect
 
 
 async def wait_for_connection(

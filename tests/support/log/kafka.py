@@ -32,8 +32,8 @@ from confluent_kafka.admin import (
 
 from sharedlogkv_replica.core.records import Entry, Position
 from sharedlogkv_replica.log.base import REV_HEADER, USER_HEADER
+from sharedlogkv_replica.log.kafka.encode import build_headers
 from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location
-from sharedlogkv_replica.log.kafka.produce import build_headers
 from sharedlogkv_replica.log.kafka.topic_settings import format_topic_id
 from tests.support.eventually import eventually
 from tests.support.waiting import wait_until

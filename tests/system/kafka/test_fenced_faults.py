@@ -16,8 +16,8 @@ from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.records import BARRIER, Entry, LogRecord, Offset
 from sharedlogkv_replica.errors import Fenced, LogUnavailable, OutcomeUnknown
 from sharedlogkv_replica.log.fenced_writer import FencedWriter
+from sharedlogkv_replica.log.kafka.encode import build_batch
 from sharedlogkv_replica.log.kafka.log import parse_location
-from sharedlogkv_replica.log.kafka.protocol import build_batch
 from tests.support.background import in_background
 from tests.support.eventually import eventually
 from tests.support.log.broker_connection import wait_for_connection

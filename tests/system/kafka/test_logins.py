@@ -21,6 +21,7 @@ from aws_msk_iam_sasl_signer import MSKAuthTokenProvider
 from botocore.credentials import Credentials
 
 from sharedlogkv.kafka import aws_iam
+from sharedlogkv.kafka.cluster.connection import BrokerConnection
 from sharedlogkv_operator.clients.kafka import ConfluentAdmin
 from sharedlogkv_operator.core.errors import KafkaRefused
 from sharedlogkv_operator.core.model.kafka_login import StoreLogin, build_login
@@ -29,7 +30,6 @@ from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.metrics import Metrics
 from sharedlogkv_replica.errors import LogUnavailable
 from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location
-from sharedlogkv_replica.log.kafka.protocol import BrokerConnection
 from sharedlogkv_replica.log.kafka.security import KafkaSecurity, TokenEndpoint
 from tests.support.log.broker_connection import wait_for_connection
 from tests.support.log.kafka import KafkaCluster

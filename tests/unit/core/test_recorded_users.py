@@ -23,7 +23,7 @@ from sharedlogkv_replica.core.writes.batch_planner import BatchPlanner
 from sharedlogkv_replica.core.writes.branches import Branch, DeleteRange, Update
 from sharedlogkv_replica.core.writes.transactions import Delete, GrantLease, Operation, Put, RevokeLease, Transaction
 from sharedlogkv_replica.errors import TransactionTooLarge
-from sharedlogkv_replica.log.kafka.protocol import NO_PRODUCER, build_batch
+from sharedlogkv_replica.log.kafka.encode import NO_PRODUCER, build_batch
 from sharedlogkv_replica.replication.commit.leader_committer import MAX_STANDBYS
 from sharedlogkv_replica.replication.commit.write_queue import BATCH_HEADER_BYTES
 

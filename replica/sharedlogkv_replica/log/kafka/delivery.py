@@ -31,6 +31,8 @@ from typing import Final, TypeVar
 
 from confluent_kafka import KafkaError
 
+from sharedlogkv.kafka.cluster.partition import TopicError
+from sharedlogkv.kafka.cluster.retry_pause import RetryPause
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.alarm import ReusableTimeout
 from sharedlogkv_replica.core.control_records import ProducerIdentity
@@ -38,6 +40,8 @@ from sharedlogkv_replica.core.records import Entry, Offset
 from sharedlogkv_replica.errors import Fenced, LogRefused, LogUnavailable, OutcomeUnknown, ReplicaError
 from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.fenced_writer import Appended
+from sharedlogkv_replica.log.kafka.coordinator import Coordinator
+from sharedlogkv_replica.log.kafka.encode import NO_PRODUCER, build_batch
 from sharedlogkv_replica.log.kafka.errors import (
     LEADER_MOVED,
     ErrorKind,
@@ -47,8 +51,7 @@ from sharedlogkv_replica.log.kafka.errors import (
     missing_acl,
     name_of_error,
 )
-from sharedlogkv_replica.log.kafka.partition_leader import PartitionLeader
-from sharedlogkv_replica.log.kafka.protocol import NO_PRODUCER, SHORT_PAUSE_SECONDS, build_batch
+from sharedlogkv_replica.log.kafka.partition_leader import SHORT_PAUSE_SECONDS, PartitionLeader
 from sharedlogkv_replica.log.throttle import Throttle
 
 logger = logging.getLogger(__name__)
@@ -71,7 +74,6 @@ class BatchDelivery:
 
     Args:
         partition_leader: connection to the partition's leader. `close` closes it.
-        broker_timeout_ms: time for which the leader may wait for its in-sync replicas before it answers.
         counters: counters to update.
         throttle: the pause that the connections of `partition_leader` report.
     """
@@ -80,13 +82,12 @@ class BatchDelivery:
         self,
         partition_leader: PartitionLeader,
         *,
-        broker_timeout_ms: int,
         counters: LogCounters,
         throttle: Throttle | None = None,
     ) -> None:
         self._throttle = throttle or Throttle()
         self._partition_leader = partition_leader
-        self._broker_timeout_ms = broker_timeout_ms
+        self._retry_pause = RetryPause()
         self._counters = counters
         self._producer = NO_PRODUCER  # producer identity of the last acknowledged batch
         self._next_sequence = 0  # for the next batch of `_producer`
@@ -116,13 +117,7 @@ class BatchDelivery:
             was_in_doubt, self._in_doubt = self._in_doubt, True
             self._counters.resends += attempts > 0
             attempts += 1
-            self._partition_leader.begin_wait(loop.time())
-            try:
-                code, offset, append_time_ms = await connection.produce(
-                    self._partition_leader.topic, batch, timeout_ms=self._broker_timeout_ms
-                )
-            finally:
-                self._partition_leader.end_wait()
+            code, offset, append_time_ms, _ = await self._partition_leader.produce(connection, batch)
             if code == 0 or kind_of_error(code) is not ErrorKind.UNKNOWN:
                 self._in_doubt = was_in_doubt and code != 0
             return code, (Offset(offset), now_ms if append_time_ms < 0 else append_time_ms)
@@ -136,7 +131,7 @@ class BatchDelivery:
                 self._partition_leader.drop()  # bytes that were not sent yet are dropped
         self._producer, self._next_sequence = producer, (sequence + len(entries)) % SEQUENCES
         self._counters.appended_bytes += len(batch)
-        self._partition_leader.retry_pause.end_outage()
+        self._retry_pause.end_outage()
         if self._failing:
             self._failing = False
             logger.info("the log can be written again")
@@ -146,7 +141,8 @@ class BatchDelivery:
         """Return a producer identity that no other writer has. Raises the errors of `request`."""
 
         async def ask() -> tuple[int, ProducerIdentity]:
-            return await (await self._partition_leader.connection()).init_producer_id(None)
+            code, producer_id, epoch = await (await self._partition_leader.connection()).init_producer_id(None)
+            return code, ProducerIdentity(producer_id, epoch)
 
         return await self.request(ask, deadline)
 
@@ -157,9 +153,10 @@ class BatchDelivery:
             LogUnavailable: the time is up, or the log was closed.
             LogRefused: the coordinator refuses this replica, or a broker is unsuitable.
         """
+        coordinator = Coordinator(self._partition_leader.partition.brokers, transactional_id)
 
         async def ask() -> tuple[int, ProducerIdentity]:
-            code, producer = await self._partition_leader.raise_epoch(transactional_id)
+            code, producer = await coordinator.raise_epoch()
             if code == KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED:
                 advice = missing_acl("Write", f"transactional id {transactional_id}")
                 raise LogRefused(f"the transaction coordinator refuses this replica: {name_of_error(code)}; {advice}")
@@ -185,7 +182,9 @@ class BatchDelivery:
         self._renewal_at += RENEWAL_SECONDS
         try:
             async with asyncio.timeout(RENEWAL_TIMEOUT_SECONDS):
-                code, _ = await self._partition_leader.raise_epoch(self._transactional_id)
+                code, _ = await Coordinator(
+                    self._partition_leader.partition.brokers, self._transactional_id
+                ).raise_epoch()
             if code != 0:
                 raise ConnectionError(f"the coordinator answers {name_of_error(code)}")
         except (OSError, LogRefused) as error:  # a timeout is an OSError, too
@@ -218,7 +217,9 @@ class BatchDelivery:
                         last_error = ConnectionError(f"the broker answers {explain_error(code)}")
                         if code in LEADER_MOVED:
                             self._partition_leader.drop()
-                    except (ConnectionError, LookupError) as error:
+                    except (ConnectionError, TopicError) as error:
+                        if isinstance(error, TopicError) and not error.is_missing:
+                            raise LogRefused(str(error)) from error
                         last_error = error
                         self._partition_leader.drop()
                     await self.pause()
@@ -232,16 +233,17 @@ class BatchDelivery:
 
     async def pause(self) -> None:
         """Wait between two attempts."""
-        await self._partition_leader.retry_pause.wait()
+        await self._retry_pause.wait()
 
     def _explain_timeout(self, last_error: Exception | None) -> ReplicaError:
         """Return the error for a request whose time is up."""
         when = "when the log was closed" if self._closed else "in time"
+        cause = last_error or self._partition_leader.problem
         if self._in_doubt:
-            return OutcomeUnknown(f"a batch was sent and not acknowledged {when}: {last_error or 'no answer'}")
-        if isinstance(last_error, LookupError):
+            return OutcomeUnknown(f"a batch was sent and not acknowledged {when}: {cause}")
+        if isinstance(last_error, TopicError):
             return LogRefused(f"{last_error}")
-        return LogUnavailable(f"a batch could not be sent {when}: {last_error or 'no answer'}")
+        return LogUnavailable(f"a batch could not be sent {when}: {cause}")
 
     def _note_outage(self, error: ReplicaError) -> ReplicaError:
         if not self._failing and not self._closed:
@@ -254,4 +256,4 @@ class BatchDelivery:
         """End the request in progress as if its time were up, and close the connection. A second call does nothing."""
         self._closed = True
         self._timeout.expire()
-        await self._partition_leader.close()
+        self._partition_leader.close()

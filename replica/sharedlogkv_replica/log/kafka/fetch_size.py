@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from sharedlogkv_replica.log.kafka.produce import PARTITION
+from sharedlogkv.kafka.cluster.produce import PARTITION
 
 TARGET_MEMORY_BYTES: Final = 4 << 20
 """Memory that the records of one fetch should take."""

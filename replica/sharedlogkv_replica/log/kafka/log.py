@@ -32,6 +32,13 @@ from typing import Final
 from confluent_kafka import IsolationLevel
 
 from sharedlogkv.inputs.addresses import parse_brokers
+from sharedlogkv.kafka.cluster.address import Address
+from sharedlogkv.kafka.cluster.brokers import Brokers
+from sharedlogkv.kafka.cluster.connection import BrokerConnection
+from sharedlogkv.kafka.cluster.handshake import connect
+from sharedlogkv.kafka.cluster.partition import Partition
+from sharedlogkv.kafka.cluster.produce import PARTITION, Produced
+from sharedlogkv.kafka.login import DEFAULT_CLIENT_ID
 from sharedlogkv.kafka.tokens import Outage
 from sharedlogkv.kafka.topic_settings import SETTINGS, KnownConfig, merge_declared
 from sharedlogkv_replica.core.control_records import ProducerIdentity
@@ -45,8 +52,6 @@ from sharedlogkv_replica.log.kafka.clock_check import ClockCheck
 from sharedlogkv_replica.log.kafka.delivery import BatchDelivery
 from sharedlogkv_replica.log.kafka.fence_check import FenceCheck
 from sharedlogkv_replica.log.kafka.partition_leader import PartitionLeader
-from sharedlogkv_replica.log.kafka.produce import PARTITION
-from sharedlogkv_replica.log.kafka.protocol import DEFAULT_CLIENT_ID, Address, BrokerConnection, connect
 from sharedlogkv_replica.log.kafka.reader import KafkaReader
 from sharedlogkv_replica.log.kafka.security import PLAINTEXT, KafkaSecurity
 from sharedlogkv_replica.log.kafka.topic_queries import TopicQueries, is_topic_missing
@@ -62,13 +67,6 @@ from sharedlogkv_replica.log.kafka.writer import UnfencedWriter
 from sharedlogkv_replica.log.own_batches import OwnBatches
 
 logger = logging.getLogger(__name__)
-
-REQUEST_TIMEOUT_SECONDS: Final = 3.0
-"""Time within which a broker must answer the writer. Then the batch is sent again over a new connection."""
-
-BROKER_TIMEOUT_MS: Final = 2_500
-"""Time for which the partition's leader may wait for its in-sync replicas. It is shorter than
-`REQUEST_TIMEOUT_SECONDS`, so that the leader answers before we hang up."""
 
 _LOCATION: Final = re.compile(r"kafka://(?P<brokers>(?:[^/]|://)+)/(?P<topic>[A-Za-z0-9._-]{1,249})", re.ASCII)
 
@@ -94,7 +92,7 @@ class KafkaLocation:
 
 
 def _format_addresses(addresses: Sequence[Address]) -> str:
-    return ",".join(f"[{host}]:{port}" if ":" in host else f"{host}:{port}" for host, port in addresses)
+    return ",".join(map(str, addresses))
 
 
 def parse_location(url: str) -> KafkaLocation:
@@ -161,6 +159,11 @@ class KafkaLog(SharedLog):
         self._last_end = Position(0)  # the last answer of the partition's leader
         self._in_sync_brokers: Sequence[Address] = ()  # at the last check of the topic's id
         self._other_partitions: Sequence[int] = ()
+        self._brokers = Brokers(
+            location.bootstrap,
+            functools.partial(connect, read_credentials=security.read_credentials, client_id=client_id),
+        )
+        self._partition = Partition(self._brokers, location.topic)
         self._queries = TopicQueries(
             location.bootstrap_servers,
             location.topic,
@@ -192,13 +195,9 @@ class KafkaLog(SharedLog):
 
     def _new_delivery(self, *, uses_claim: bool = False) -> BatchDelivery:
         requests = (*versions.WRITER_REQUESTS, *(versions.CLAIM_REQUESTS if uses_claim else ()))
-        connect_to = functools.partial(self._connect_for, requests)
-        leader = PartitionLeader(
-            self._location.bootstrap, self._topic, connect=connect_to, known_brokers=lambda: self._in_sync_brokers
-        )
-        delivery = BatchDelivery(
-            leader, broker_timeout_ms=BROKER_TIMEOUT_MS, counters=self.counters, throttle=self.throttle
-        )
+        check_broker = functools.partial(self._check_broker, requests)
+        leader = PartitionLeader(self._partition, check_broker=check_broker, on_answer=self._note_answer)
+        delivery = BatchDelivery(leader, counters=self.counters, throttle=self.throttle)
         self._deliveries.append(delivery)
         return delivery
 
@@ -213,27 +212,14 @@ class KafkaLog(SharedLog):
             self._deliveries.remove(delivery)
             await delivery.close()
 
-    async def _connect(self, address: Address) -> BrokerConnection:
-        try:
-            options = await self._security.connection_options()
-        except (OSError, ValueError) as error:
-            raise ConnectionError(f"the Kafka credentials can't be used: {error}") from error
-        return await connect(
-            address,
-            timeout_seconds=REQUEST_TIMEOUT_SECONDS,
-            options=options,
-            client_id=self._client_id,
-            on_pause=self._note_pause,
-        )
+    def _note_answer(self, produced: Produced) -> None:
+        self.counters.quota_throttled_appends += produced.pause_seconds > 0
+        self.throttle.note_answer(produced.pause_seconds)
+        if produced.error_code == 0:
+            self._clock_check.note_batch(produced.offset, produced.append_time_ms)
 
-    def _note_pause(self, seconds: float) -> None:
-        self.counters.quota_throttled_appends += seconds > 0
-        self.throttle.note_answer(seconds)
-
-    async def _connect_for(self, requests: Sequence[versions.Request], address: Address) -> BrokerConnection:
-        """Connect to a broker, and raise `LogRefused` unless it offers the `requests`."""
-        connection = await self._connect(address)
-        connection.on_written = self._clock_check.note_batch
+    def _check_broker(self, requests: Sequence[versions.Request], connection: BrokerConnection) -> None:
+        """Raise `LogRefused` unless the broker offers the `requests`."""
         if missing := versions.describe_missing(requests, connection.versions):
             connection.abort()
             raise LogRefused(f"the broker {connection} {missing}")
@@ -243,7 +229,6 @@ class KafkaLog(SharedLog):
                 "a broker may show records before enough brokers have them, as Kafka before 3.7 does",
                 extra={"broker": str(connection), "detail": versions.EARLY_READS},
             )
-        return connection
 
     async def _describe(self) -> LogDescription:
         topic = await self._queries.describe()
@@ -399,3 +384,4 @@ class KafkaLog(SharedLog):
         for delivery in list(self._deliveries):
             await delivery.close()
         self._queries.close()
+        await self._brokers.close()

@@ -51,7 +51,8 @@ from confluent_kafka import (
 )
 
 from sharedlogkv.inputs.files import UnusableFile
-from sharedlogkv.kafka.login import Login
+from sharedlogkv.kafka.cluster.produce import PARTITION
+from sharedlogkv.kafka.login import DEFAULT_CLIENT_ID, Login
 from sharedlogkv_replica.aio import idle
 from sharedlogkv_replica.core.records import START, Batch, Position
 from sharedlogkv_replica.errors import LogTruncated, LogUnavailable, ReplicaError
@@ -60,8 +61,6 @@ from sharedlogkv_replica.log.kafka.decode import Decoded, count_bytes, decode
 from sharedlogkv_replica.log.kafka.errors import GROUP_ERRORS
 from sharedlogkv_replica.log.kafka.fetch_pacer import PACED_FETCH_BYTES, PACED_PROPERTIES, FetchPacer
 from sharedlogkv_replica.log.kafka.fetch_size import FetchLimits, FetchSizer
-from sharedlogkv_replica.log.kafka.produce import PARTITION
-from sharedlogkv_replica.log.kafka.protocol import DEFAULT_CLIENT_ID
 from sharedlogkv_replica.log.kafka.security import KafkaSecurity
 from sharedlogkv_replica.log.kafka.stall_detector import StallDetector
 from sharedlogkv_replica.log.own_batches import OwnBatches

@@ -20,9 +20,11 @@ from sharedlogkv.inputs.files import Content, UnusableFile, create_client_contex
 from sharedlogkv.inputs.saved import parse_certificates, parse_password, parse_private_key, parse_token
 from sharedlogkv.kafka.access_token import parse_issued_token
 from sharedlogkv.kafka.ambient import AmbientCredentials
+from sharedlogkv.kafka.cluster.credentials import Credentials
 from sharedlogkv.kafka.errors import NoIdentity
 from sharedlogkv.kafka.librdkafka import build_properties
 from sharedlogkv.kafka.login import (
+    DEFAULT_CLIENT_ID,
     OAUTHBEARER,
     AwsIam,
     ClientSecret,
@@ -39,7 +41,6 @@ from sharedlogkv.kafka.login import (
 )
 from sharedlogkv.kafka.tokens import TokenSource, create_token_source
 from sharedlogkv_replica.errors import ConfigError
-from sharedlogkv_replica.log.kafka.protocol import DEFAULT_CLIENT_ID, import_aiokafka
 
 if TYPE_CHECKING:
     from sharedlogkv.kafka.properties import ClientProperties
@@ -280,23 +281,18 @@ class KafkaSecurity:
         """
         return build_properties(login, lambda: (self.tokens.peek(), time.time() + 1))
 
-    async def connection_options(self) -> Mapping[str, object]:
-        """Return the options for a connection of aiokafka, from the current contents of the files.
+    async def read_credentials(self) -> Credentials:
+        """Return the credentials for a new connection, from the current contents of the files.
 
         Raises:
             UnusableFile: see `read`.
-            ConnectionError: there is no access token.
+            NoToken: there is no access token.
         """
         if self == PLAINTEXT:
-            return {}
+            return Credentials()
         login = await asyncio.to_thread(self.read)
-        options: dict[str, object] = {"security_protocol": login.protocol, "ssl_context": self._build_context(login)}
-        if isinstance(sasl := login.sasl, Password):
-            options |= {"sasl_plain_username": sasl.username, "sasl_plain_password": sasl.password}
-        elif sasl is not None:
-            token = await self.tokens.get()
-            options["sasl_oauth_token_provider"] = import_aiokafka().FixedToken(token, sasl.extensions)
-        return options | {"sasl_mechanism": sasl and sasl.mechanism}
+        token = await self.tokens.get() if isinstance(login.sasl, OAuthBearer) else ""
+        return Credentials(login, self._build_context(login), token)
 
 
 PLAINTEXT: Final = KafkaSecurity()

@@ -16,13 +16,12 @@ from typing import Any, Final, TypeVar
 from confluent_kafka import IsolationLevel, KafkaError, KafkaException, TopicCollection, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, OffsetSpec, ResourceType, TopicDescription
 
+from sharedlogkv.kafka.cluster.produce import PARTITION
 from sharedlogkv.kafka.librdkafka import LOGIN_FAILURE
-from sharedlogkv.kafka.login import Login, OAuthBearer
+from sharedlogkv.kafka.login import DEFAULT_CLIENT_ID, Login, OAuthBearer
 from sharedlogkv_replica.core.records import Position
 from sharedlogkv_replica.errors import LogRefused, LogUnavailable
 from sharedlogkv_replica.log.kafka.errors import ABSENT, DENIED, missing_acl
-from sharedlogkv_replica.log.kafka.produce import PARTITION
-from sharedlogkv_replica.log.kafka.protocol import DEFAULT_CLIENT_ID
 from sharedlogkv_replica.log.kafka.security import KafkaSecurity
 
 ATTEMPTS: Final = 3

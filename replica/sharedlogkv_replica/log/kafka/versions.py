@@ -1,15 +1,13 @@
 """The versions of Kafka's requests that a replica needs. A broker lists its own in its answer to ApiVersions.
 
-Source: the Kafka protocol guide, and the table "Supported protocol versions" of librdkafka's introduction.
+Source: the Kafka protocol guide.
 """
 
-from collections.abc import Iterable, Mapping
-from typing import Final, NamedTuple, TypeAlias
+from collections.abc import Iterable
+from typing import Final, NamedTuple
 
-from sharedlogkv_replica.log.kafka.produce import NEWEST_VERSION, OLDEST_VERSION, PRODUCE_KEY
-
-OfferedVersions: TypeAlias = Mapping[int, tuple[int, int]]
-"""The oldest and the newest version of each request that a broker offers, by API key."""
+from sharedlogkv.kafka.cluster.connection import OfferedVersions
+from sharedlogkv.kafka.cluster.produce import NEWEST_VERSION, OLDEST_VERSION, PRODUCE_KEY
 
 
 class Request(NamedTuple):
@@ -25,14 +23,13 @@ class Request(NamedTuple):
 PRODUCE: Final = Request("Produce", PRODUCE_KEY, OLDEST_VERSION, NEWEST_VERSION, "to append a batch")
 
 READER_REQUESTS: Final = (
-    Request("Metadata", 3, 10, 13, "to read the topic's id"),
+    Request("Metadata", 3, 10, 12, "to read the topic's id"),
     Request("Fetch", 1, 4, 16, "to read committed records with their headers"),
     Request("ListOffsets", 2, 2, 7, "to find the end of the committed records"),
 )
-"""librdkafka sends these."""
+"""Every replica sends these."""
 
 WRITER_REQUESTS: Final = (
-    Request("Metadata", 3, 4, 5, "to find the partition's leader"),
     Request("InitProducerId", 22, 0, 0, "to write as an idempotent producer"),
     PRODUCE,
 )

@@ -5,11 +5,11 @@ import asyncio
 import pytest
 from confluent_kafka import KafkaError
 
+from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv_replica.errors import LogRefused, LogUnavailable
 from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.kafka.delivery import BatchDelivery
 from sharedlogkv_replica.log.kafka.partition_leader import PartitionLeader
-from sharedlogkv_replica.log.kafka.protocol import Address
 
 pytestmark = pytest.mark.asyncio
 

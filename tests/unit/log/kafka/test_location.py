@@ -3,12 +3,12 @@
 import pytest
 from confluent_kafka import Uuid
 
+from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv_replica.core.reads.token import Token, parse_token
 from sharedlogkv_replica.core.records import Entry, Revision
 from sharedlogkv_replica.errors import ConfigError
 from sharedlogkv_replica.log.file import FileLog, parse_path
 from sharedlogkv_replica.log.kafka.log import KafkaLocation, KafkaLog, parse_location
-from sharedlogkv_replica.log.kafka.protocol import Address
 from sharedlogkv_replica.log.kafka.topic_settings import format_topic_id
 from sharedlogkv_replica.log.memory import MemoryLog
 from sharedlogkv_replica.log.open import complete_log_url, open_log

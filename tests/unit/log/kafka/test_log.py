@@ -8,11 +8,11 @@ import pytest
 import pytest_asyncio
 from confluent_kafka import Uuid
 
+from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv.kafka.topic_settings import parse_declared
 from sharedlogkv_replica.errors import LogRefused
 from sharedlogkv_replica.log.base import LogDescription
 from sharedlogkv_replica.log.kafka.log import KafkaLocation, KafkaLog
-from sharedlogkv_replica.log.kafka.protocol import Address
 from sharedlogkv_replica.log.kafka.topic_queries import TopicQueries
 
 pytestmark = pytest.mark.asyncio

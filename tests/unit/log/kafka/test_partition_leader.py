@@ -7,7 +7,12 @@ from typing import cast
 
 import pytest
 from confluent_kafka import KafkaError
+from sharedlogkv_replica.log.kafka.protocol import CONNECT_TIMEOUT_SECONDS
 
+from sharedlogkv.kafka.cluster.address import Address
+from sharedlogkv.kafka.cluster.connection import BrokerConnection
+from sharedlogkv.kafka.cluster.metadata import PartitionMetadata
+from sharedlogkv.kafka.cluster.retry_pause import FAILOVER_SECONDS, LONG_PAUSE_SECONDS
 from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.records import BARRIER
 from sharedlogkv_replica.errors import LogRefused, LogUnavailable, OutcomeUnknown
@@ -15,8 +20,6 @@ from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.kafka.delivery import BatchDelivery
 from sharedlogkv_replica.log.kafka.log import REQUEST_TIMEOUT_SECONDS
 from sharedlogkv_replica.log.kafka.partition_leader import PartitionLeader
-from sharedlogkv_replica.log.kafka.protocol import CONNECT_TIMEOUT_SECONDS, Address, BrokerConnection, PartitionMetadata
-from sharedlogkv_replica.log.kafka.retry_pause import FAILOVER_SECONDS, LONG_PAUSE_SECONDS
 from tests.support import virtual_time
 
 FIRST, HEALTHY, OTHER = (Address(host, 9092) for host in ("first", "healthy", "other"))

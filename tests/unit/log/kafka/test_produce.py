@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 from aiokafka.protocol import produce as reference
-
 from sharedlogkv_replica.log.kafka.produce import NEWEST_VERSION, OLDEST_VERSION, ProduceProtocol
+
 from tests.support import virtual_time
 
 VERSIONS = range(OLDEST_VERSION, NEWEST_VERSION + 1)

@@ -11,13 +11,13 @@ from typing import Never
 import pytest
 from confluent_kafka import KafkaError, KafkaException, Message, TopicPartition
 
+from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv_replica.core.records import START, Position
 from sharedlogkv_replica.errors import LogRefused, LogUnavailable
 from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.kafka import reader as kafka_reader
 from sharedlogkv_replica.log.kafka import stall_detector
 from sharedlogkv_replica.log.kafka.log import KafkaLocation, KafkaLog
-from sharedlogkv_replica.log.kafka.protocol import Address
 from sharedlogkv_replica.log.kafka.security import PLAINTEXT, KafkaSecurity
 from tests.support.eventually import eventually
 

@@ -2,10 +2,10 @@
 
 import pytest
 
+from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv_replica.kafka_check.checks import judge_versions
 from sharedlogkv_replica.kafka_check.results import ALL_MODES, LEADER, NO_MODE, WRITERS, Outcome
 from sharedlogkv_replica.log.kafka import aiokafka_parts, versions
-from sharedlogkv_replica.log.kafka.protocol import Address
 
 PRODUCE, FETCH, LIST_OFFSETS, METADATA, FIND_COORDINATOR, INIT_PRODUCER_ID = 0, 1, 2, 3, 10, 22
 CURRENT = {

@@ -4,7 +4,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from sharedlogkv_replica.log.kafka.protocol import Address
+from sharedlogkv.kafka.cluster.address import Address
 from tests.support.log import broker_connection
 
 pytestmark = pytest.mark.asyncio

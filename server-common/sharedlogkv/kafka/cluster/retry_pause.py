@@ -1,4 +1,4 @@
-"""The pause between two attempts of a writer. It depends on the age of the outage.
+"""The pause between two attempts of a request. It depends on the age of the outage.
 
 | age of the outage | pause | reason |
 |---|---|---|
@@ -21,7 +21,7 @@ OUTAGE_GAP_SECONDS: Final = 10.0
 
 
 class RetryPause:
-    """The pauses of one writer. An outage may outlast many requests."""
+    """The pauses of one writer or reader. An outage may outlast many requests."""
 
     def __init__(self) -> None:
         self._outage_began = self._last_failure = -math.inf  # by the event loop's clock
@@ -37,5 +37,5 @@ class RetryPause:
         await asyncio.sleep(short_seconds if age_seconds < FAILOVER_SECONDS else LONG_PAUSE_SECONDS)
 
     def end_outage(self) -> None:
-        """Note that a batch was acknowledged."""
+        """Note that a request has succeeded."""
         self._last_failure = -math.inf
