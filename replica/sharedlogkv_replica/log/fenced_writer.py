@@ -112,6 +112,7 @@ class FencedWriter:
         next_epoch: returns the producer identity for the next claim. Its epoch is at least 1. The argument is a
             deadline by the event loop's clock. Raises the errors of `FencedWriter.claim`.
         check_clock: tests that the log's own clock ends a claim. Takes a deadline, and raises like `require_refusal`.
+        wait_until_connected: see the method; None if the log needs no connection.
         close: ends a batch in progress; None if the log does this itself.
         continuity: knows whether the opened log was replaced.
         counters: counters to update.
@@ -126,6 +127,7 @@ class FencedWriter:
         next_epoch: Callable[[float], Awaitable[ProducerIdentity]],
         *,
         check_clock: Callable[[float], Awaitable[None]] | None = None,
+        wait_until_connected: Callable[[], Awaitable[None]] | None = None,
         close: Callable[[], Awaitable[None]] | None = None,
         continuity: Continuity,
         counters: LogCounters,
@@ -133,6 +135,7 @@ class FencedWriter:
         self._append_batch = append_batch
         self._next_epoch = next_epoch
         self._check_clock = check_clock
+        self._wait_until_connected = wait_until_connected
         self._close = close
         self._continuity = continuity
         self._counters = counters
@@ -140,6 +143,11 @@ class FencedWriter:
         self._generation = 0  # of the log, at the time of the claim
         self._closed = False
         self.appended_ms = 0
+
+    async def wait_until_connected(self) -> None:
+        """Return once the connections for a claim were opened, or have failed to open. It does not wait again later."""
+        if self._wait_until_connected is not None:
+            await self._wait_until_connected()
 
     async def claim(
         self,

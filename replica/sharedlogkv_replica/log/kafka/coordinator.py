@@ -1,17 +1,21 @@
 """The requests to the coordinator of a log's transactional id. Each call makes one attempt."""
 
-from contextlib import suppress
+import logging
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
 
 from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv.kafka.cluster.brokers import Brokers
 from sharedlogkv.kafka.cluster.connection import BrokerConnection
-from sharedlogkv.kafka.cluster.partition import SLOW_ANSWER_SECONDS, unless_replaced
+from sharedlogkv.kafka.cluster.partition import SLOW_ANSWER_SECONDS, SLOW_CONNECT_SECONDS, unless_replaced
 from sharedlogkv.kafka.cluster.retry_pause import RetryPause
 from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.errors import LogRefused
 from sharedlogkv_replica.log.kafka.encode import NO_PRODUCER
-from sharedlogkv_replica.log.kafka.errors import ErrorKind, kind_of_error
+from sharedlogkv_replica.log.kafka.errors import ErrorKind, kind_of_error, name_of_error
 from sharedlogkv_replica.log.kafka.versions import CLAIM_REQUESTS, describe_missing
+
+logger = logging.getLogger(__name__)
 
 
 class Coordinator:
@@ -23,26 +27,52 @@ class Coordinator:
     def __init__(self, brokers: Brokers, transactional_id: str) -> None:
         self._brokers = brokers
         self.transactional_id = transactional_id
+        self._address: Address | None = None  # has answered last time
 
-    async def connect(self) -> None:
-        """Open or test the connection that `raise_epoch` needs."""
+    async def preconnect(self) -> None:
+        """Open the connection that `raise_epoch` needs, or test the open one."""
         code, address = await self._find()
         if code == 0:
-            await (await self._brokers.shared_link(address).connection()).read_versions()
+            async with self._use(address) as connection:
+                await connection.read_versions()
 
     async def raise_epoch(self) -> tuple[int, ProducerIdentity]:
         """Return Kafka's error code, and the producer identity with the next epoch if the code is 0."""
-        code, address = await self._find()
+        code, address = (0, self._address) if self._address else await self._find()
         if code != 0:
             return code, NO_PRODUCER
-        async with unless_replaced(address, self._wait_for_other, after_seconds=SLOW_ANSWER_SECONDS):
-            connection = await self._brokers.shared_link(address).connection()
-            _check_versions(connection)
+        async with self._use(address) as connection:
             code, producer_id, epoch = await connection.init_producer_id(self.transactional_id)
         _retire_if_refused(connection, code)
         if code != 0:
+            self._address = None
             self._brokers.prefer_another()
         return code, ProducerIdentity(producer_id, epoch)
+
+    async def renew(self) -> None:
+        """Raise the epoch without using it, so that the coordinator does not forget the id. A failure is only logged.
+
+        The partition does not learn of this epoch, so the leader's own epoch stays valid.
+        """
+        self._address = None  # There is no second attempt.
+        try:
+            code, _ = await self.raise_epoch()
+            if code != 0:
+                raise ConnectionError(f"the coordinator answers {name_of_error(code)}")
+        except (ConnectionError, LogRefused) as error:
+            logger.warning("no replica can claim the log at the moment", extra={"detail": repr(error)})
+
+    @asynccontextmanager
+    async def _use(self, address: Address) -> AsyncIterator[BrokerConnection]:
+        """Yield the connection to the coordinator, and remember its address if the block succeeds."""
+        self._address = None
+        link = self._brokers.shared_link(address)
+        slow_seconds = min(link.latency.scale(SLOW_CONNECT_SECONDS), SLOW_ANSWER_SECONDS)
+        async with unless_replaced(address, self._wait_for_other, after_seconds=slow_seconds):
+            connection = await link.connection()
+            _check_versions(connection)
+            yield connection
+        self._address = address
 
     async def _find(self, *, avoid: Address | None = None) -> tuple[int, Address]:
         async def find(connection: BrokerConnection) -> tuple[int, Address]:

@@ -63,9 +63,6 @@ RENEWAL_SECONDS: Final = 12 * 3600.0
 """Interval at which a leader renews its transactional id. Kafka forgets the id after a week without a new epoch
 (`transactional.id.expiration.ms`), so most attempts may fail."""
 
-RENEWAL_TIMEOUT_SECONDS: Final = 0.5
-"""Time for which a batch waits if the coordinator does not answer a renewal. It is shorter than any lease."""
-
 T = TypeVar("T")
 
 
@@ -95,14 +92,15 @@ class BatchDelivery:
         self._timeout = ReusableTimeout()  # of the current request
         self._failing = False
         self._closed = False
-        self._transactional_id = ""
+        self._coordinator: Coordinator | None = None  # of the last raised epoch
+        self._renewal: asyncio.Task[None] | None = None
         self._renewal_at = math.inf  # by the event loop's clock
 
     async def append(self, entries: Sequence[Entry], producer: ProducerIdentity, deadline: float) -> Appended:
         """Append one batch under a producer identity. See `AppendBatch`."""
         loop = asyncio.get_running_loop()
         if loop.time() > self._renewal_at:
-            await self._renew_transactional_id()
+            self._start_renewal()
         sequence = self._next_sequence if producer == self._producer else 0
         now_ms = clock.unix_ms()
         batch = build_batch(entries, producer=producer, sequence=sequence, now_ms=now_ms)
@@ -146,19 +144,18 @@ class BatchDelivery:
 
         return await self.request(ask, deadline)
 
-    async def raise_epoch(self, transactional_id: str, deadline: float) -> ProducerIdentity:
+    async def raise_epoch(self, coordinator: Coordinator, deadline: float) -> ProducerIdentity:
         """Raise the epoch of a transactional id; return the new identity. Its epoch is at least 1.
 
         Raises:
             LogUnavailable: the time is up, or the log was closed.
             LogRefused: the coordinator refuses this replica, or a broker is unsuitable.
         """
-        coordinator = Coordinator(self._partition_leader.partition.brokers, transactional_id)
 
         async def ask() -> tuple[int, ProducerIdentity]:
             code, producer = await coordinator.raise_epoch()
             if code == KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED:
-                advice = missing_acl("Write", f"transactional id {transactional_id}")
+                advice = missing_acl("Write", f"transactional id {coordinator.transactional_id}")
                 raise LogRefused(f"the transaction coordinator refuses this replica: {name_of_error(code)}; {advice}")
             return code, producer
 
@@ -169,26 +166,23 @@ class BatchDelivery:
                 producer = await self.request(ask, deadline)
         except Fenced as error:
             raise LogRefused(f"the transaction coordinator refuses this replica: {error}") from error
-        self._transactional_id = transactional_id
+        self._coordinator = coordinator
         self._renewal_at = asyncio.get_running_loop().time() + RENEWAL_SECONDS
         return producer
 
-    async def _renew_transactional_id(self) -> None:
-        """Raise the epoch without using it, so that the coordinator does not forget the transactional id.
-
-        The partition does not learn of this epoch, so the leader's own epoch stays valid. The leader also continues if
-        the coordinator does not answer.
-        """
+    def _start_renewal(self) -> None:
+        assert self._coordinator is not None, "an epoch was raised"
         self._renewal_at += RENEWAL_SECONDS
-        try:
-            async with asyncio.timeout(RENEWAL_TIMEOUT_SECONDS):
-                code, _ = await Coordinator(
-                    self._partition_leader.partition.brokers, self._transactional_id
-                ).raise_epoch()
-            if code != 0:
-                raise ConnectionError(f"the coordinator answers {name_of_error(code)}")
-        except (OSError, LogRefused) as error:  # a timeout is an OSError, too
-            logger.warning("no replica can claim the log at the moment", extra={"detail": repr(error)})
+        self._end_renewal()
+        self._renewal = asyncio.create_task(self._coordinator.renew(), name="renew transactional id")
+
+    def _end_renewal(self) -> None:
+        if self._renewal is not None:
+            self._renewal.cancel()
+
+    def restart_sequence(self) -> None:
+        """Give the next batch the sequence 0. Under the same producer identity, it must equal the first batch."""
+        self._producer = NO_PRODUCER
 
     async def request(self, attempt: Callable[[], Awaitable[tuple[int, T]]], deadline: float) -> T:
         """Repeat a request until the answer is final; return the answer.
@@ -231,6 +225,10 @@ class BatchDelivery:
             unknown = OutcomeUnknown(f"a batch was sent and not acknowledged, and it can't be sent again: {error}")
             raise self._note_outage(unknown) from error
 
+    async def preconnect(self) -> None:
+        """See `PartitionLeader.preconnect`. It may run beside another call."""
+        await self._partition_leader.preconnect()
+
     async def pause(self) -> None:
         """Wait between two attempts."""
         await self._retry_pause.wait()
@@ -256,4 +254,5 @@ class BatchDelivery:
         """End the request in progress as if its time were up, and close the connection. A second call does nothing."""
         self._closed = True
         self._timeout.expire()
+        self._end_renewal()
         self._partition_leader.close()

@@ -5,8 +5,7 @@ the test leaves one record, which changes no key. A repeated test leaves none, b
 """
 
 import asyncio
-from collections.abc import Callable
-from contextlib import AbstractAsyncContextManager, suppress
+from contextlib import suppress
 
 from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.records import BARRIER
@@ -20,14 +19,12 @@ class FenceCheck:
     """Runs the test. Only one `run` can be in progress at a time.
 
     Args:
-        open_delivery: gives a connection to the partition for one test.
+        delivery: a connection to the partition that no writer uses.
         counters: counters to update.
     """
 
-    def __init__(
-        self, open_delivery: Callable[[], AbstractAsyncContextManager[BatchDelivery]], *, counters: LogCounters
-    ) -> None:
-        self._open_delivery = open_delivery
+    def __init__(self, delivery: BatchDelivery, *, counters: LogCounters) -> None:
+        self._delivery = delivery
         self._counters = counters
         self._producer: ProducerIdentity | None = None  # kept, because a broker remembers each id for a long time
 
@@ -35,8 +32,7 @@ class FenceCheck:
         """See `SharedLog.check_fence`. The deadline is a time of the event loop's clock."""
         while True:
             try:
-                async with self._open_delivery() as delivery:
-                    return await self._attempt(delivery, deadline)
+                return await self._attempt(deadline)
             except RecordTooLarge as error:
                 raise LogRefused(f"the topic takes no record at all: {error}") from error
             except OutcomeUnknown as error:  # a refusal after a lost answer proves nothing
@@ -47,7 +43,9 @@ class FenceCheck:
         """Make the next test append a new record."""
         self._producer = None
 
-    async def _attempt(self, delivery: BatchDelivery, deadline: float) -> None:
+    async def _attempt(self, deadline: float) -> None:
+        delivery = self._delivery
+        delivery.restart_sequence()
         try:
             producer = self._producer = self._producer or await delivery.new_producer(deadline)
             with suppress(OutOfSequence):  # The log has this epoch already.

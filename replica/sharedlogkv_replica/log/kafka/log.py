@@ -24,8 +24,8 @@ import functools
 import logging
 import re
 import weakref
-from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
-from contextlib import aclosing, asynccontextmanager
+from collections.abc import AsyncGenerator, Mapping, Sequence
+from contextlib import aclosing
 from dataclasses import dataclass
 from typing import Final
 
@@ -49,9 +49,11 @@ from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.fenced_writer import FencedWriter
 from sharedlogkv_replica.log.kafka import versions
 from sharedlogkv_replica.log.kafka.clock_check import ClockCheck
+from sharedlogkv_replica.log.kafka.coordinator import Coordinator
 from sharedlogkv_replica.log.kafka.delivery import BatchDelivery
 from sharedlogkv_replica.log.kafka.fence_check import FenceCheck
 from sharedlogkv_replica.log.kafka.partition_leader import PartitionLeader
+from sharedlogkv_replica.log.kafka.preconnector import Preconnector
 from sharedlogkv_replica.log.kafka.reader import KafkaReader
 from sharedlogkv_replica.log.kafka.security import PLAINTEXT, KafkaSecurity
 from sharedlogkv_replica.log.kafka.topic_queries import TopicQueries, is_topic_missing
@@ -174,8 +176,11 @@ class KafkaLog(SharedLog):
         self._reader: KafkaReader | None = None
         self._readers: weakref.WeakSet[KafkaReader] = weakref.WeakSet()  # with those of scans
         self._deliveries: list[BatchDelivery] = []  # one for each writer
-        self._writer = UnfencedWriter(self._new_delivery(), counters=self.counters)
-        self._fence_check = FenceCheck(self._open_delivery, counters=self.counters)
+        delivery = self._new_delivery()
+        self._writer = UnfencedWriter(delivery, counters=self.counters)
+        self._preconnector = Preconnector([delivery.preconnect])
+        self._claim_preconnectors: list[Preconnector] = []  # one for each fenced writer
+        self._fence_check = FenceCheck(self._new_delivery(), counters=self.counters)
         self._shows_only_durable_records = True
 
     @property
@@ -200,17 +205,6 @@ class KafkaLog(SharedLog):
         delivery = BatchDelivery(leader, counters=self.counters, throttle=self.throttle)
         self._deliveries.append(delivery)
         return delivery
-
-    @asynccontextmanager
-    async def _open_delivery(self) -> AsyncIterator[BatchDelivery]:
-        """Yield a delivery that is closed after the block."""
-        self._check_open()
-        delivery = self._new_delivery()
-        try:
-            yield delivery
-        finally:
-            self._deliveries.remove(delivery)
-            await delivery.close()
 
     def _note_answer(self, produced: Produced) -> None:
         self.counters.quota_throttled_appends += produced.pause_seconds > 0
@@ -245,6 +239,8 @@ class KafkaLog(SharedLog):
         check_known(self._topic, known, writes=self._writes)
         check_compacted(self._topic, known)
         self._log_notes(known)
+        for preconnector in self._claim_preconnectors:
+            preconnector.start()
         return parse_settings(self._topic, log_id, known)
 
     async def _read_settings(self) -> KnownConfig:
@@ -341,6 +337,7 @@ class KafkaLog(SharedLog):
     async def check_fence(self, *, timeout_seconds: float) -> None:
         """See `SharedLog.check_fence`."""
         deadline = asyncio.get_running_loop().time() + timeout_seconds
+        self._preconnector.start()  # This replica will write without a claim.
         await self._fence_check.run(deadline)
         try:
             await self._clock_check.run(deadline)
@@ -351,17 +348,25 @@ class KafkaLog(SharedLog):
     def fenced_writer(self, *, checks_topic: bool = True) -> FencedWriter:
         """See `SharedLog.fenced_writer`. Without `checks_topic`, it claims a topic with any id and any settings."""
         delivery = self._new_delivery(uses_claim=True)
+        coordinator = Coordinator(self._brokers, f"sharedlogkv-{self._topic}")
+        preconnector = Preconnector([delivery.preconnect, coordinator.preconnect])
+        self._claim_preconnectors.append(preconnector)
+
+        async def close() -> None:
+            preconnector.stop()
+            await delivery.close()
 
         async def next_epoch(deadline: float) -> ProducerIdentity:
             if checks_topic:
                 await self._check_claimable(deadline)
-            return await delivery.raise_epoch(f"sharedlogkv-{self._topic}", deadline)
+            return await delivery.raise_epoch(coordinator, deadline)
 
         return FencedWriter(
             delivery.append,
             next_epoch,
             check_clock=self._clock_check.run,
-            close=delivery.close,
+            wait_until_connected=preconnector.wait_for_first_round,
+            close=close,
             continuity=self._continuity,
             counters=self.counters,
         )
@@ -381,7 +386,9 @@ class KafkaLog(SharedLog):
         self._closed = True
         for reader in self._readers:
             reader.stop()
-        for delivery in list(self._deliveries):
+        for preconnector in (self._preconnector, *self._claim_preconnectors):
+            preconnector.stop()
+        for delivery in self._deliveries:
             await delivery.close()
         self._queries.close()
         await self._brokers.close()

@@ -72,6 +72,13 @@ class PartitionLeader:
             self._checked = connection
         return connection
 
+    async def preconnect(self) -> None:
+        """Open the connection, or test the open one. Raises the errors of `connection`."""
+        was_open = self.alive
+        connection = await self.connection()
+        if was_open:
+            await connection.read_versions()
+
     async def produce(self, connection: BrokerConnection, batch: bytes) -> Produced:
         """Send a batch on the result of `connection`. Raise `ConnectionError` as soon as another broker leads."""
         self._slow_answer.set(asyncio.get_running_loop().time() + SLOW_ANSWER_SECONDS)
