@@ -207,6 +207,9 @@ spec:
                       description: >-
                         Enables TLS, and verifies the certificates and host names of the brokers. Set it to {} to trust
                         the system's certificate authorities (CAs). If unset, connections are not encrypted.
+                      x-kubernetes-validations:
+                        - rule: "!has(self.trustReplacedCAs) || !self.trustReplacedCAs || has(self.caSecretRef)"
+                          message: trustReplacedCAs needs caSecretRef
                       properties:
                         caSecretRef:
                           type: object
@@ -225,6 +228,12 @@ spec:
                               default: ca.crt
                               maxLength: 253
                               pattern: &secretEntry ^[-._a-zA-Z0-9]+$
+                        trustReplacedCAs:
+                          type: boolean
+                          description: >-
+                            Also trusts entries such as ca-2027-01-31T10-00-00Z.crt in the Secret of caSecretRef, where
+                            Strimzi keeps a CA while it replaces it. The replicas then mount the whole Secret, so it must
+                            not have the CA's private key. Defaults to false.
                         clientCertificateSecretRef:
                           type: object
                           description: >-

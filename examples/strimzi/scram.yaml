@@ -29,6 +29,7 @@ spec:
     tls:
       # The brokers' CA. Do not use a ca.crt from the user's Secret: that CA signs only clients.
       caSecretRef: {name: my-cluster-cluster-ca-cert, key: ca.crt}
+      trustReplacedCAs: true # the brokers still use the former CA while Strimzi replaces it
     sasl:
       mechanism: SCRAM-SHA-512
       username: prices

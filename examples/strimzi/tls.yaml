@@ -29,6 +29,7 @@ spec:
     tls:
       # The brokers' CA. Do not use a ca.crt from the user's Secret: that CA signs only clients.
       caSecretRef: {name: my-cluster-cluster-ca-cert, key: ca.crt}
+      trustReplacedCAs: true # the brokers still use the former CA while Strimzi replaces it
       clientCertificateSecretRef: {name: prices, certificate: user.crt, privateKey: user.key}
   topic:
     driftPolicy: Warn # report a wrong setting, and leave its correction to the KafkaTopic

@@ -10,6 +10,8 @@ from typing import Any, Final
 import aiohttp
 from aiohttp.connector import Connection
 
+from sharedlogkv.inputs.files import create_client_context
+
 CLOSE_SECONDS: Final = 1.0
 """Longest wait for the sockets to close. They usually need a few turns of the event loop."""
 
@@ -21,7 +23,7 @@ def complete_tls(tls: ssl.SSLContext | None, urls: Iterable[str]) -> ssl.SSLCont
 
 @functools.cache
 def _load_system_context() -> ssl.SSLContext:
-    context = ssl.create_default_context()
+    context = create_client_context(None)
     context.set_alpn_protocols(["http/1.1"])
     return context
 

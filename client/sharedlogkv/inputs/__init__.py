@@ -6,6 +6,7 @@
 | `addresses` | the URL of a store, lists of brokers, and the origin of a web page |
 | `settings` | the flags and environment variables of the replica and the operator |
 | `saved` | the content of a file or a Secret: text, passwords, tokens and PEM |
+| `der` | the parts of a binary certificate |
 | `certificate_names` | the host names in a certificate |
 | `files` | files, and TLS contexts made from them |
 

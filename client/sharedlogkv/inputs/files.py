@@ -57,16 +57,28 @@ def read_file(path: Path) -> Content:
     return Content(str(path), data)
 
 
+def set_verification_rule(context: ssl.SSLContext) -> None:
+    """Make a context verify certificates as Java and Go do. Python's own flags differ between its versions.
+
+    Each trusted certificate ends a chain, also an intermediate CA or the peer's own certificate. The formal demands of
+    RFC 5280 are not enforced, because many private CAs omit key identifiers (Strimzi #11375).
+    """
+    context.verify_flags = ssl.VERIFY_X509_TRUSTED_FIRST | ssl.VERIFY_X509_PARTIAL_CHAIN
+
+
 def create_client_context(authorities: Content | None) -> ssl.SSLContext:
-    """Return a context with Python's default settings that trusts these CAs, or else the CAs of the system.
+    """Return a context that trusts these CAs, or else the CAs of the system.
 
     Raises:
         UnusableFile: the content has no valid certificates.
     """
     if authorities is None:
-        return ssl.create_default_context()
-    with _offer_certificates(authorities) as path:
-        return ssl.create_default_context(cafile=path)
+        context = ssl.create_default_context()
+    else:
+        with _offer_certificates(authorities) as path:
+            context = ssl.create_default_context(cafile=path)
+    set_verification_rule(context)
+    return context
 
 
 def load_authorities(context: ssl.SSLContext, authorities: Content) -> None:

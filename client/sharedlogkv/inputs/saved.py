@@ -3,10 +3,13 @@
 All parsers accept a byte order mark, UTF-16 with such a mark, any kind of line breaks, and line breaks at the end.
 """
 
+import binascii
 import codecs
 import contextlib
 import re
 from typing import Final
+
+from sharedlogkv.inputs.der import parse_identity
 
 _PEM_BEGIN: Final = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----(?=\s*?($|\n|[A-Za-z0-9+/]{16}))")
 """A line end or base64 must follow, because a comment may quote the first line of a block."""
@@ -50,12 +53,25 @@ def parse_token(content: bytes) -> str:
 
 
 def parse_certificates(content: bytes) -> str:
-    """Return the PEM blocks of the certificates, without comments and other blocks."""
+    """Return the PEM blocks of the certificates, without comments and other blocks. DER is converted."""
+    if is_der_certificate(content):
+        return format_pem("CERTIFICATE", content)
     blocks = _find_pem_blocks(content)
     certificates = [block for label, block in blocks if label in _CERTIFICATE_LABELS]
     if not certificates:
         raise ValueError(_describe_missing("certificate", blocks, content))
     return "".join(certificates)
+
+
+def is_der_certificate(content: bytes) -> bool:
+    """Return True for one binary certificate, as `keytool -exportcert` and Windows save it."""
+    return parse_identity(content) is not None
+
+
+def format_pem(label: str, data: bytes) -> str:
+    """Return a PEM block."""
+    lines = (binascii.b2a_base64(data[start : start + 48]).decode() for start in range(0, len(data), 48))
+    return f"-----BEGIN {label}-----\n{''.join(lines)}-----END {label}-----\n"
 
 
 def parse_private_key(content: bytes, *, may_be_encrypted: bool = False) -> str:

@@ -13,6 +13,7 @@ from typing import Final, Protocol
 import aiohttp
 import msgspec
 
+from sharedlogkv.inputs.files import set_verification_rule
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.access.store_secrets import ReplicaLogin
 from sharedlogkv_operator.core.autoscaler.balancer import Move
@@ -431,7 +432,7 @@ def _build_session(connector: aiohttp.TCPConnector, timeout: aiohttp.ClientTimeo
 def _build_context(ca_bundle: str) -> ssl.SSLContext:
     """Return a context that trusts only these CAs."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.verify_flags |= ssl.VERIFY_X509_STRICT
+    set_verification_rule(context)
     context.load_verify_locations(cadata=ca_bundle)
     return context
 

@@ -17,6 +17,7 @@ import ssl
 from collections.abc import Callable, Iterable
 from typing import Any, Final, cast
 
+from sharedlogkv.inputs.files import set_verification_rule
 from sharedlogkv_replica.aio.half_close import half_close
 from sharedlogkv_replica.aio.long_work import WorkQueue
 
@@ -39,7 +40,7 @@ def create_context(*, is_server: bool) -> ssl.SSLContext:
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.set_ciphers("@SECLEVEL=2:ECDHE+AESGCM:ECDHE+CHACHA20")
     context.options |= ssl.OP_NO_RENEGOTIATION
-    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # an intermediate CA can be trusted without its root
+    set_verification_rule(context)
     return context
 
 

@@ -92,6 +92,9 @@ def build_volumes(kafka: KafkaSpec) -> list[dict[str, object]]:
         {"secret": {"name": source.name, "items": [{"key": source.key, "path": file}]}}
         for file, source in kafka.files.items()
     ]
+    if name := kafka.replaced_cas_secret:
+        # All entries, because the name of a replaced CA has a date. Of two files with one name, the later source wins.
+        secrets.insert(0, {"secret": {"name": name}})
     if properties := kafka.client_properties_secret_ref:  # all entries, because the file may name any of them
         secrets.append({"secret": {"name": properties.name}})
     token = {"audience": kafka.audience, "expirationSeconds": TOKEN_SECONDS, "path": TOKEN_ENTRY}
@@ -119,7 +122,8 @@ def parse_applied_kafka_spec(deployment: JsonObject, bootstrap_servers: str) -> 
         client = None
         if CERTIFICATE in files:
             client = ClientCertificate(files[CERTIFICATE].name, files[CERTIFICATE].key, files[KEY].key)
-        tls = Tls(files.get(CA), client) if constants.ENV_KAFKA_TLS in variables else None
+        has_whole_secret = any("items" not in secret for secret in secrets)
+        tls = Tls(files.get(CA), client, has_whole_secret) if constants.ENV_KAFKA_TLS in variables else None
         tokens = _read_sources(deployment, TOKEN_VOLUME, "serviceAccountToken")
         token = TokenAudience(str(tokens[0]["audience"])) if tokens else None
         sasl = _parse_sasl(variables, files, token) if variables.get(constants.ENV_KAFKA_SASL_MECHANISM) else None

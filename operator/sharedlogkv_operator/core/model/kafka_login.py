@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from sharedlogkv.inputs.saved import parse_password, parse_private_key
+from sharedlogkv.inputs.saved import parse_password, parse_private_key, to_utf8
 from sharedlogkv.kafka.login import (
     OAUTHBEARER,
     AwsIam,
@@ -21,6 +21,7 @@ from sharedlogkv.kafka.login import (
     TokenOrigin,
     find_aws_region,
 )
+from sharedlogkv.kafka.replaced_cas import list_replaced
 from sharedlogkv_operator.core.certificates import check_certificates, check_key_pair
 from sharedlogkv_operator.core.errors import KafkaRefused
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
@@ -88,6 +89,10 @@ def build_login(kafka: KafkaSpec, secrets: Mapping[str, JsonObject | None]) -> L
     if KEY in texts:
         key = kafka.files[KEY]
         _parse_entry(secrets[key.name], key, lambda content: check_key_pair(texts[CERTIFICATE].encode(), content))
+    if name := kafka.replaced_cas_secret:
+        _refuse_foreign_keys(kafka, name, secrets[name])
+        for entry in list_replaced(CA, get_object(secrets[name] or {}, "data")):
+            texts[CA] += _parse_entry(secrets[name], SecretKey(name, entry), check_certificates)
     tls = Tls(texts.get(CA), texts.get(CERTIFICATE), texts.get(KEY)) if kafka.tls else None
     if (sasl := kafka.sasl) is None:
         return Login(tls)
@@ -98,6 +103,18 @@ def build_login(kafka: KafkaSpec, secrets: Mapping[str, JsonObject | None]) -> L
         return Login(tls, OAuthBearer(origin, tuple(sorted(sasl.extensions.items()))))
     except ValueError as error:
         raise KafkaRefused(f"kafka.sasl can't be used: {error}", reason=Reason.KAFKA_LOGIN_FAILED) from error
+
+
+def _refuse_foreign_keys(kafka: KafkaSpec, name: str, secret: JsonObject | None) -> None:
+    """Raise `KafkaRefused` if mounting the whole Secret gives the replicas a private key that they do not need."""
+    for entry, text in get_object(secret or {}, "data").items():
+        is_key = entry.endswith(".key") or b"PRIVATE KEY-----" in to_utf8(base64.b64decode(str(text or "")))
+        if is_key and (source := SecretKey(name, entry)) not in kafka.files.values():
+            raise KafkaRefused(
+                f"{source} has a private key, and kafka.tls.trustReplacedCAs mounts the whole Secret in the replicas; "
+                "move the key to another Secret",
+                reason=Reason.SECRET_INVALID,
+            )
 
 
 def _build_token_origin(sasl: Sasl, texts: Mapping[str, str], bootstrap_servers: str) -> TokenOrigin:

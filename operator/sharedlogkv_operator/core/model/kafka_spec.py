@@ -5,6 +5,8 @@
 
 from collections.abc import Mapping
 
+import msgspec
+
 from sharedlogkv.kafka.login import AWS_AUDIENCE, find_google_audience
 from sharedlogkv_operator.core.json_fields import ApiStruct
 
@@ -41,6 +43,7 @@ class Tls(ApiStruct, frozen=True):
 
     ca_secret_ref: SecretKey | None = None
     client_certificate_secret_ref: ClientCertificate | None = None
+    trust_replaced_cas: bool = msgspec.field(default=False, name="trustReplacedCAs")
 
 
 class TokenAudience(ApiStruct, frozen=True):
@@ -119,6 +122,12 @@ class KafkaSpec(ApiStruct, frozen=True):
         if self.sasl and self.sasl.oauth and self.sasl.oauth.ca_secret_ref:
             files[OAUTH_CA] = self.sasl.oauth.ca_secret_ref
         return files
+
+    @property
+    def replaced_cas_secret(self) -> str | None:
+        """The name of the Secret in which replaced CAs are trusted too; see `sharedlogkv.kafka.replaced_cas`."""
+        tls = self.tls
+        return tls.ca_secret_ref.name if tls and tls.trust_replaced_cas and tls.ca_secret_ref else None
 
     @property
     def secret_names(self) -> frozenset[str]:

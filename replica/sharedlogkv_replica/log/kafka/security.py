@@ -12,11 +12,11 @@ import time
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from functools import cached_property, lru_cache
+from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from sharedlogkv.inputs.files import Content, UnusableFile, create_client_context, load_key_pair, read_file
+from sharedlogkv.inputs.files import UnusableFile, read_file
 from sharedlogkv.inputs.saved import parse_certificates, parse_password, parse_private_key, parse_token
 from sharedlogkv.kafka.access_token import parse_issued_token
 from sharedlogkv.kafka.ambient import AmbientCredentials
@@ -39,7 +39,9 @@ from sharedlogkv.kafka.login import (
     find_aws_region,
     needs_ambient_credentials,
 )
+from sharedlogkv.kafka.replaced_cas import read_with_replaced
 from sharedlogkv.kafka.tokens import TokenSource, create_token_source
+from sharedlogkv.kafka.trust import load_context
 from sharedlogkv_replica.errors import ConfigError
 
 if TYPE_CHECKING:
@@ -241,7 +243,8 @@ class KafkaSecurity:
         if not self.tls:
             return None
         key = None if self.key_file is None else read_file(self.key_file).parse(parse_private_key)
-        return Tls(_read_certificates(self.ca_file), _read_certificates(self.certificate_file), key)
+        ca = None if self.ca_file is None else read_with_replaced(self.ca_file).parse(parse_certificates)
+        return Tls(ca, _read_certificates(self.certificate_file), key)
 
     def _read_sasl(self) -> Password | OAuthBearer | None:
         if self.sasl_mechanism is None:
@@ -260,11 +263,8 @@ class KafkaSecurity:
         """Return the TLS context of the writers, or None without TLS."""
         if (tls := login.tls) is None:
             return None
-        return _load_context(
-            _name(tls.ca, self.ca_file or "the CA of Kafka"),
-            _name(tls.certificate, self.certificate_file or "the client certificate"),
-            _name(tls.key, self.key_file or "the client key"),
-        )
+        files = self.ca_file, self.certificate_file, self.key_file
+        return load_context(tls, *(None if file is None else str(file) for file in files))
 
     def has_changed_since(self, former: Login) -> bool:
         """Return whether the files differ from `former`. A file that can't be used counts as unchanged."""
@@ -326,16 +326,3 @@ def _read_token(path: Path) -> str:
         return parse_issued_token(read_file(path).parse(parse_token)).text
     except NoIdentity as error:
         raise NoIdentity(f"{path}: {error}") from None
-
-
-def _name(pem: str | None, name: Path | str) -> Content | None:
-    return None if pem is None else Content(str(name), pem.encode())
-
-
-@lru_cache(maxsize=4)
-def _load_context(ca: Content | None, certificate: Content | None, key: Content | None) -> ssl.SSLContext:
-    """Return the TLS context for these contents. Loading a bundle of CAs is too slow to repeat for each connection."""
-    context = create_client_context(ca)
-    if certificate is not None and key is not None:
-        load_key_pair(context, certificate, key)
-    return context

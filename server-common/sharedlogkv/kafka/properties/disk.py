@@ -7,6 +7,7 @@ from pathlib import Path
 from sharedlogkv.inputs.files import Content, read_file
 from sharedlogkv.kafka.properties.parser import ClientProperties, parse_client_properties
 from sharedlogkv.kafka.properties.settings import base_name
+from sharedlogkv.kafka.replaced_cas import read_with_replaced
 
 
 def read_client_properties(path: Path) -> ClientProperties:
@@ -15,7 +16,7 @@ def read_client_properties(path: Path) -> ClientProperties:
 
 
 def _read(path: Path) -> Content:
-    return read_file(path) if os.path.isfile(path) else _read_once(path)  # noqa: PTH113 # `Path` can raise
+    return read_with_replaced(path) if os.path.isfile(path) else _read_once(path)  # noqa: PTH113 # `Path` can raise
 
 
 @cache
