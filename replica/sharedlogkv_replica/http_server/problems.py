@@ -139,7 +139,7 @@ PROBLEMS: Final = {
     ),
     "no-leader": ProblemKind(
         503,
-        "No replica leads at the moment",
+        "No leader can be reached",
         cause="No replica leads, or this replica can't reach the leader.",
         remedy="Retry until the failover has ended. Reads continue, also linearizable ones.",
         retry=True,

@@ -49,6 +49,11 @@ class Reachability:
         self._named_successors: set[str] = set()
         self._settled_at = math.inf
 
+    @property
+    def is_leader_alive(self) -> bool:
+        """True if a heartbeat has arrived since the connection to the leader failed."""
+        return self._next_report_at < math.inf
+
     def begin_term(self, term: Term | None, now: float) -> None:
         """Forget everything about the previous leader. `term` is None while there is no leader."""
         self._term = term

@@ -132,7 +132,7 @@ class ElectionDriver:
             ask: asks the replica at an address whether it holds its claim to a term. An error means that there was no
                 answer.
             request_hand_over: calls `Leader.hand_over` of the current leader.
-            has_connection_failure: returns whether the connection to the leader has failed, and is not open again.
+            has_connection_failure: returns whether the connection to the leader is impossible, or has failed for now.
             send_report: appends a report to the log.
             on_view: called after `view` has changed.
         """

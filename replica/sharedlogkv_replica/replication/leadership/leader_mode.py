@@ -9,10 +9,10 @@ The path of a write, and the path of a change of the leader:
 
 import asyncio
 import functools
+import logging
 from dataclasses import dataclass
-from typing import Final
 
-from sharedlogkv_replica.core.control_records import LEADER_VERSION, Term
+from sharedlogkv_replica.core.control_records import LEADER_VERSION, Term, UnreachableReport
 from sharedlogkv_replica.core.leadership.election import Election
 from sharedlogkv_replica.core.leadership.election_events import ElectionConfig
 from sharedlogkv_replica.core.leadership.leader_version import find_missing_feature
@@ -20,7 +20,6 @@ from sharedlogkv_replica.core.leadership.leader_view import LeaderView
 from sharedlogkv_replica.core.records import Offset
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.writes.transactions import Transaction
-from sharedlogkv_replica.errors import PeerFault, PeerRefused
 from sharedlogkv_replica.replication.commit.leader_committer import LeaderCommitter
 from sharedlogkv_replica.replication.commit.plain_committer import PlainCommitter
 from sharedlogkv_replica.replication.follow.follower import Follower
@@ -30,18 +29,12 @@ from sharedlogkv_replica.replication.leadership.leader import ConnectLeader, Map
 from sharedlogkv_replica.replication.leadership.lease_expiry import expire_leases
 from sharedlogkv_replica.replication.leadership.local_leader import LocalLeader
 from sharedlogkv_replica.replication.leadership.peer_poll import AskPeer, PeerPoll
+from sharedlogkv_replica.replication.leadership.unreachable import explain_unreachable
 from sharedlogkv_replica.replication.leadership.write_router import WriteRouter, WriteRouterLimits
 from sharedlogkv_replica.replication.start.donor import SnapshotDonor
 from sharedlogkv_replica.replication.start.donor_list import DonorList
 
-_LIKELY_CAUSES: Final = {
-    PeerFault.TIMEOUT: "a NetworkPolicy or firewall probably drops the packets; allow this port between the replicas",
-    PeerFault.UNREACHABLE: "the address is wrong, or a NetworkPolicy, firewall or service mesh refuses the connection",
-    PeerFault.TLS: "the leader's certificate is missing or expired, or has another CA or name than expected",
-    PeerFault.SECRET: "the two replicas have different peer secrets; give all replicas the same one",
-    PeerFault.NO_SECRET: "one of the two replicas has no usable peer secret",
-    PeerFault.VERSION: "the two replicas run different versions; complete the rollout",
-}
+logger = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,6 +98,8 @@ class LeaderMode:
         self.committer = committer
         self._state = follower.state
         self.address = settings.address
+        self._barrier_committer = barrier_committer
+        self._logged_problem = ""
         self._donor = donor
         self._donors = DonorList(settings.name, self._find_donor_address)
         committer.digest_writer.list_donors = self._donors.list
@@ -122,8 +117,8 @@ class LeaderMode:
             peer_poll=self.peer_poll,
             ask=self._ask_leader,
             request_hand_over=self._request_hand_over,
-            has_connection_failure=lambda: self._connection_failure is not None,
-            send_report=barrier_committer.send_report,
+            has_connection_failure=lambda: bool(self._explain_unreachable()),
+            send_report=self._report_unreachable,
             on_view=self._on_view,
         )
         self.cut_off_detector = CutOffDetector(self.election_driver, self._state.staleness_ms, settings.lease_seconds)
@@ -136,6 +131,7 @@ class LeaderMode:
             connect=settings.connect,
             find_missing_feature=self._find_missing_feature,
             on_hint=self.election_driver.note_hint,
+            explain_wait=self._explain_wait,
         )
 
     @property
@@ -176,18 +172,35 @@ class LeaderMode:
         return "" if self._donor.refusal else self.address
 
     @property
-    def _connection_failure(self) -> PeerRefused | None:
-        leader = self.write_router.leader
-        return None if leader is None else leader.connection_failure
-
-    @property
     def unreachable_warning(self) -> str:
         """The reason why this replica can't reach a leader that is alive; empty if there is no such problem."""
-        failure, view = self._connection_failure, self.view
-        if failure is None or not self.election_driver.reachability.is_leader_unreachable:
-            return ""
-        cause = _LIKELY_CAUSES.get(failure.fault, "see the logs of both replicas")
-        return f"writes fail because the leader {view.name} at {view.address} can't be reached ({failure}): {cause}"
+        problem = self._explain_unreachable() if self.election_driver.reachability.is_leader_unreachable else ""
+        return problem and f"writes fail because {problem}"
+
+    def _explain_unreachable(self) -> str:
+        leader = self.write_router.leader
+        failure = None if leader is None else leader.connection_failure
+        return explain_unreachable(self.view, failure, own_address=self.address)
+
+    def _explain_wait(self) -> str:
+        """Return the cause for a write's error. Also log it, because etcd's clients get a fixed text."""
+        driver, problem = self.election_driver, self._explain_unreachable()
+        if problem and driver.reachability.is_leader_alive:
+            self._log_unreachable(problem)
+            return problem
+        if driver.claim_failure:
+            return f"this replica's last claim has failed: {driver.claim_failure}"
+        return problem and f"either a failover is in progress, or {problem}"
+
+    def _report_unreachable(self, report: UnreachableReport) -> None:
+        self._log_unreachable(self._explain_unreachable())
+        if self.address not in ("", self.view.address):  # otherwise this replica would be no better leader
+            self._barrier_committer.send_report(report)
+
+    def _log_unreachable(self, problem: str) -> None:
+        if problem != self._logged_problem:
+            self._logged_problem = problem
+            logger.warning("writes can't be forwarded to the leader", extra={"detail": problem})
 
     async def run(self) -> None:
         """Run the election and the expiry of leases until cancelled. An exception is a bug."""
@@ -216,6 +229,7 @@ class LeaderMode:
         )
 
     def _on_view(self, view: LeaderView) -> None:
+        self._logged_problem = ""
         self.write_router.set_leader(view)
 
     async def _request_hand_over(self, term: Term) -> bool:

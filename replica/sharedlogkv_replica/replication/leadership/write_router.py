@@ -99,6 +99,7 @@ class WriteRouter:
         connect: ConnectLeader | None,
         find_missing_feature: Callable[[Transaction], str | None] = lambda _: None,
         on_hint: Callable[[Hint], None] = lambda _: None,
+        explain_wait: Callable[[], str] = lambda: "",
     ) -> None:
         """Create a router that knows no leader yet.
 
@@ -108,12 +109,14 @@ class WriteRouter:
             connect: returns a leader on another replica; None if there are no peers.
             find_missing_feature: returns what the current leader lacks for a transaction; None if it lacks nothing.
             on_hint: called with each hint from the connection to the current leader.
+            explain_wait: returns why no leader takes writes; empty if this is not known.
         """
         self._local_leader = local_leader
         self._limits = limits
         self._connect = connect
         self._find_missing_feature = find_missing_feature
         self._on_hint = on_hint
+        self._explain_wait = explain_wait
         self._view = NO_LEADER
         self._address: str | None = None  # of `leader`, if it is on another replica
         self.leader: Leader | None = None
@@ -245,9 +248,9 @@ class WriteRouter:
             return None
         if self.leader is None:
             text = f"there is no leader at the moment, and {waiting} writes already wait for one; retry later"
-            return NoLeader(self._add_refusal(text))
+            return NoLeader(self._add_cause(text))
         text = f"{waiting} writes ({room.size_bytes} bytes) wait for the leader already; retry later"
-        return room.build_refusal(pending, text)
+        return room.build_refusal(pending, self._add_cause(text))
 
     def _wait(self, pending: PendingWrite) -> None:
         self._waiting.add(pending, pending.tenant)
@@ -339,12 +342,13 @@ class WriteRouter:
         self._room.remove(pending)
         seconds = self._limits.timeout_seconds
         text = f"no leader accepted the write within {seconds:g} s; nothing was written"
-        self._give_up(pending, NoLeader(self._add_refusal(text)))
+        self._give_up(pending, NoLeader(self._add_cause(text)))
 
-    def _add_refusal(self, text: str) -> str:
-        """Return the message of a write without a leader, with the reason if the log has refused our claim."""
+    def _add_cause(self, text: str) -> str:
+        """Return the message of a write without a leader, with the cause if it is known."""
         view = self._view
-        return f"{text}; no replica can lead: {view.refusal}" if view.refusal and view.term is None else text
+        cause = f"no replica can lead: {view.refusal}" if view.refusal and view.term is None else self._explain_wait()
+        return f"{text}; {cause}" if cause else text
 
     def close(self) -> None:
         """End all waiting writes, and accept no more. Writes that a leader has end with their connection."""
