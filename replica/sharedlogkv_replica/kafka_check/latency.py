@@ -73,7 +73,7 @@ def judge_latency(durations_seconds: Sequence[float]) -> Result:
     median, longest = statistics.median(durations_seconds), max(durations_seconds)
     append_seconds = min(longest, STALL_FACTOR * median)
     text = (
-        f"an append takes {_format_ms(median)} (the longest of {len(durations_seconds)}: {_format_ms(longest)}); "
+        f"an append takes {format_ms(median)} (the longest of {len(durations_seconds)}: {format_ms(longest)}); "
         "a write or a linearizable read waits for one or two"
     )
     if (ttl_seconds := choose_ttl_seconds(append_seconds)) > MIN_TTL_SECONDS:
@@ -94,5 +94,6 @@ def _build_spec(settings: dict[str, int]) -> dict[str, object]:
     return spec
 
 
-def _format_ms(seconds: float) -> str:
+def format_ms(seconds: float) -> str:
+    """Return a duration in milliseconds, with its unit."""
     return f"{seconds * 1000:.{1 if seconds < 0.01 else 0}f} ms"

@@ -3,7 +3,6 @@
 A listener with another protocol just hangs up. So the remedy depends on the protocol that we have tried.
 """
 
-import socket
 import ssl
 from collections.abc import Mapping
 from typing import Final
@@ -11,8 +10,10 @@ from typing import Final
 from confluent_kafka import KafkaError
 
 from sharedlogkv.kafka.cluster.address import Address
+from sharedlogkv.kafka.cluster.handshake import LoginRefused
 from sharedlogkv.kafka.errors import ClientRefused, EndpointUnavailable, EndpointUntrusted, NoToken
 from sharedlogkv.kafka.login import Login, Password
+from sharedlogkv.network.steps import Step, StepFailed
 
 _TOKEN_REMEDIES: Final[Mapping[type[NoToken], str]] = {
     NoToken: "; check the URL of the token endpoint",
@@ -31,14 +32,12 @@ _NAMES_BY_OPTION: Final = {
 """The setting of a `client.properties` that replaces each option, in Java's form or librdkafka's."""
 
 
-def explain_missing_token(error: NoToken) -> str:
-    """Return the cause and the remedy. A missing token has nothing to do with the brokers."""
-    return f"{error}{_TOKEN_REMEDIES.get(type(error), '')}"
-
-
 def explain_failures(errors: Mapping[Address, ConnectionError], login: Login, *, has_properties: bool) -> str:
     """Return the causes, and then each remedy once. Remedies name settings of a `client.properties`, or options."""
-    explained = [_explain(error, f"{host}:{port}", login) for (host, port), error in errors.items()]
+    for error in errors.values():
+        if isinstance(missing := error.__cause__, NoToken):  # This has nothing to do with the brokers.
+            return f"{missing}{_TOKEN_REMEDIES.get(type(missing), '')}"
+    explained = [_explain(error, str(address), login) for address, error in errors.items()]
     remedies = "; ".join(dict.fromkeys(remedy for _, remedy in explained))
     if has_properties:
         for option, name in _NAMES_BY_OPTION.items():
@@ -49,7 +48,8 @@ def explain_failures(errors: Mapping[Address, ConnectionError], login: Login, *,
 def _explain(error: ConnectionError, broker: str, login: Login) -> tuple[str, str]:
     """Return the cause and the remedy."""
     cause = error.__cause__
-    code = getattr(cause, "errno", None)  # aiokafka keeps Kafka's error code here
+    step = error.step if isinstance(error, StepFailed) else None
+    code = cause.code if isinstance(cause, LoginRefused) else None
     if isinstance(cause, ssl.SSLCertVerificationError):
         return (
             f"the certificate of {broker} is not trusted: {cause.verify_message.rstrip('.')}",
@@ -57,11 +57,15 @@ def _explain(error: ConnectionError, broker: str, login: Login) -> tuple[str, st
         )
     if login.sasl and code == KafkaError.UNSUPPORTED_SASL_MECHANISM:
         return f"{broker} does not offer SASL {login.sasl.mechanism}", "check the port, and --kafka-sasl-mechanism"
-    if cause is None or isinstance(cause, socket.gaierror | ConnectionRefusedError | TimeoutError):
+    if step is Step.CREDENTIALS:
+        remedy = "check the files of the login, and its token service"
+    elif step is Step.DNS:
+        remedy = "check the address, and the name servers of this machine"
+    elif step in (None, Step.TCP) or isinstance(cause, TimeoutError):
         remedy = "check the address, the broker, and the network"
     elif code == KafkaError.SASL_AUTHENTICATION_FAILED and isinstance(login.sasl, Password):
         remedy = "check the user name and the password"
-    elif code == KafkaError.SASL_AUTHENTICATION_FAILED or "rejects the access token" in str(cause):  # has no code
+    elif code == KafkaError.SASL_AUTHENTICATION_FAILED:
         remedy = "the broker's log has the cause, such as the token's issuer, audience or extensions"
     else:
         remedy = f"check the address and the port, because the listener may {_list_differences(login)}"

@@ -1,8 +1,8 @@
 """The checks of the scratch topic: its creation, its id, its settings and its copies."""
 
 import asyncio
-from collections.abc import AsyncIterator, Mapping
-from contextlib import asynccontextmanager, suppress
+from collections.abc import Mapping
+from contextlib import suppress
 
 from sharedlogkv.kafka.topic_creation import Creation, complete_topic, create_topic, select_topic_defaults
 from sharedlogkv.kafka.topic_settings import (
@@ -35,14 +35,12 @@ class ScratchTopic:
         replication_factor: int | None,
         min_in_sync_replicas: int | None,
         declared: Mapping[str, str],
-        timeout_seconds: float,
     ) -> None:
         self._admin = admin
         self._topic = topic
         self._replication_factor = replication_factor
         self._min_in_sync_replicas = min_in_sync_replicas
         self._declared = declared
-        self._timeout_seconds = timeout_seconds
         self._copies = settings.Copies(1, 1)
         self._refusals: Mapping[str, str] = {}
         self.creation: asyncio.Task[Creation] | None = None
@@ -81,8 +79,7 @@ class ScratchTopic:
 
     async def check_id(self) -> str:
         """Read the topic's id."""
-        async with self._limit():
-            topic = await self._admin.describe()
+        topic = await self._admin.describe()
         return f"the topic has the id {parse_topic_id(self._topic, topic.topic_id)} (ACL Describe)"
 
     async def check_alteration(self) -> Result | str:
@@ -92,9 +89,9 @@ class ScratchTopic:
         with suppress(LogRefused):  # The check of the settings reports that they can't be read.
             self._refusals = await complete_topic(
                 self._admin.alter,
-                self._describe_config,
+                self._admin.describe_config,
                 self._config,
-                reported=await self._describe_config(),
+                reported=await self._admin.describe_config(),
                 replication_factor=await self._count_copies(),
                 sent=sent,
                 refusals=(LogRefused,),
@@ -118,21 +115,8 @@ class ScratchTopic:
         return settings.judge_copies(self._copies, replication_factor=factor, known=known)
 
     async def _count_copies(self) -> int:
-        async with self._limit():
-            topic = await self._admin.describe()
-        return min(len(partition.replicas) for partition in topic.partitions)
+        topic = await self._admin.describe()
+        return min(len(partition.replicas) for partition in topic.partitions.values())
 
     async def _read_known_config(self) -> KnownConfig:
-        return merge_declared(await self._describe_config(), self._declared)
-
-    async def _describe_config(self) -> Mapping[str, str | None]:
-        async with self._limit():
-            return await self._admin.describe_config()
-
-    @asynccontextmanager
-    async def _limit(self) -> AsyncIterator[None]:
-        try:
-            async with asyncio.timeout(self._timeout_seconds):
-                yield
-        except TimeoutError:
-            raise self._admin.explain_timeout() from None
+        return merge_declared(await self._admin.describe_config(), self._declared)

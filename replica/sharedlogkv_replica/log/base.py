@@ -104,7 +104,8 @@ class SharedLog(ABC):
     Args:
         name: the log's name, for messages.
         expected_id: the only id that `open` accepts. None accepts any id at first.
-        query_timeout_seconds: time for which `open`, `end` and `identify` wait for an answer.
+        query_timeout_seconds: time for which `open`, `end` and `identify` wait for an answer. None if the
+            implementation limits their time, and overrides `_explain_timeout`.
 
     Attributes:
         counters: counters of this handle.
@@ -112,7 +113,7 @@ class SharedLog(ABC):
         own_batches: the batches that a leader applies by itself. `read` may yield them a little later.
     """
 
-    def __init__(self, name: str, *, expected_id: str | None, query_timeout_seconds: float) -> None:
+    def __init__(self, name: str, *, expected_id: str | None, query_timeout_seconds: float | None) -> None:
         self.counters = LogCounters()
         self.throttle = Throttle()
         self.own_batches = OwnBatches()

@@ -136,5 +136,5 @@ async def test_a_refresh_of_the_metadata_does_not_create_a_missing_topic(
     for _ in range(2):
         with pytest.raises(LogRefused, match="there is no topic"):
             await queries.find_beginning()  # begins with a refresh
-    queries.close()
+    await queries.close()
     await site.create()  # fails if the topic exists

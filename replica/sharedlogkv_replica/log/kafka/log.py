@@ -4,7 +4,7 @@ It uses three clients, each for the task that it does best:
 
 - librdkafka's consumer reads (`reader`).
 - Our own writers append (`writer`, and `log/fenced_writer.py` for a leader).
-- librdkafka's admin client queries the topic (`topic_queries`).
+- The admin client queries the topic, and owns the connections (`topic_queries`).
 
 On the topic, this needs the rights Describe, DescribeConfigs and Read, and to append also Write. A replica that may
 lead also needs Write on the transactional id `sharedlogkv-<topic>`.
@@ -33,10 +33,7 @@ from confluent_kafka import IsolationLevel
 
 from sharedlogkv.inputs.addresses import parse_brokers
 from sharedlogkv.kafka.cluster.address import Address
-from sharedlogkv.kafka.cluster.brokers import Brokers
 from sharedlogkv.kafka.cluster.connection import BrokerConnection
-from sharedlogkv.kafka.cluster.handshake import connect
-from sharedlogkv.kafka.cluster.partition import Partition
 from sharedlogkv.kafka.cluster.produce import PARTITION, Produced
 from sharedlogkv.kafka.login import DEFAULT_CLIENT_ID
 from sharedlogkv.kafka.tokens import Outage
@@ -123,7 +120,7 @@ class KafkaLog(SharedLog):
     Args:
         location: brokers and topic.
         expected_id: the only topic id that `open` accepts, in either form of base64. None accepts any id at first.
-        query_timeout_seconds: see `SharedLog`.
+        query_timeout_seconds: time for each query, without the time that a slow connection needs.
         security: how to connect.
         zone: see `KafkaReader`.
         client_id: name of all three clients, for quotas and the brokers' logs.
@@ -146,7 +143,7 @@ class KafkaLog(SharedLog):
         super().__init__(
             f"the topic {location.topic}",
             expected_id=None if expected_id is None else format_topic_id(expected_id),
-            query_timeout_seconds=query_timeout_seconds,
+            query_timeout_seconds=None,
         )
         self._location = location
         self._topic = location.topic
@@ -161,11 +158,6 @@ class KafkaLog(SharedLog):
         self._last_end = Position(0)  # the last answer of the partition's leader
         self._in_sync_brokers: Sequence[Address] = ()  # at the last check of the topic's id
         self._other_partitions: Sequence[int] = ()
-        self._brokers = Brokers(
-            location.bootstrap,
-            functools.partial(connect, read_credentials=security.read_credentials, client_id=client_id),
-        )
-        self._partition = Partition(self._brokers, location.topic)
         self._queries = TopicQueries(
             location.bootstrap_servers,
             location.topic,
@@ -173,6 +165,8 @@ class KafkaLog(SharedLog):
             client_id=client_id,
             timeout_seconds=query_timeout_seconds,
         )
+        self._partition = self._queries.partition
+        self._brokers = self._partition.brokers
         self._reader: KafkaReader | None = None
         self._readers: weakref.WeakSet[KafkaReader] = weakref.WeakSet()  # with those of scans
         self._deliveries: list[BatchDelivery] = []  # one for each writer
@@ -225,9 +219,9 @@ class KafkaLog(SharedLog):
             )
 
     async def _describe(self) -> LogDescription:
-        topic = await self._queries.describe()
+        topic, config = await self._queries.describe_with_config()
         log_id = parse_topic_id(self._topic, topic.topic_id)
-        self._other_partitions = [partition.id for partition in topic.partitions if partition.id != PARTITION]
+        self._other_partitions = [number for number in topic.partitions if number != PARTITION]
         # A store that knows the topic's id has used it with one partition. Adding partitions moves no record.
         if self._other_partitions and not self._continuity.is_bound:
             raise LogRefused(
@@ -235,7 +229,7 @@ class KafkaLog(SharedLog):
                 f"there is no order between partitions; if they were added to the topic of a store, start the replica "
                 f"with --topic-id={log_id} to use only partition 0"
             )
-        known = await self._read_settings()
+        known = self._note_settings(config)
         check_known(self._topic, known, writes=self._writes)
         check_compacted(self._topic, known)
         self._log_notes(known)
@@ -243,8 +237,8 @@ class KafkaLog(SharedLog):
             preconnector.start()
         return parse_settings(self._topic, log_id, known)
 
-    async def _read_settings(self) -> KnownConfig:
-        self._known = merge_declared(await self._queries.describe_config(), self._declared_config)
+    def _note_settings(self, config: Mapping[str, str | None]) -> KnownConfig:
+        self._known = merge_declared(config, self._declared_config)
         return self._known
 
     def _log_notes(self, known: KnownConfig) -> None:
@@ -257,7 +251,7 @@ class KafkaLog(SharedLog):
         self._notes = notes
 
     async def _recall_settings(self) -> KnownConfig:
-        return self._known or await self._read_settings()
+        return self._known or self._note_settings(await self._queries.describe_config())
 
     async def _is_stamped(self, position: Position) -> bool:
         reader = self._create_reader(position, LogCounters(), OwnBatches())
@@ -292,8 +286,8 @@ class KafkaLog(SharedLog):
             if is_topic_missing(error):
                 return None
             raise
-        nodes = [node for partition in topic.partitions if partition.id == PARTITION for node in partition.isr]
-        self._in_sync_brokers = [Address(node.host, node.port) for node in nodes if node.host]
+        in_sync = topic.partitions[PARTITION].in_sync if PARTITION in topic.partitions else ()
+        self._in_sync_brokers = [topic.brokers[each] for each in in_sync if each in topic.brokers]
         if self._reader is not None:
             self._reader.note_contact()
         return parse_topic_id(self._topic, topic.topic_id)
@@ -374,8 +368,8 @@ class KafkaLog(SharedLog):
     async def _check_claimable(self, deadline: float) -> None:
         """Check that the topic is still the opened one, and has the settings that a leader needs."""
         async with self._query(), asyncio.timeout_at(deadline):
-            topic = await self._queries.describe()
-            known = await self._read_settings()
+            topic, config = await self._queries.describe_with_config()
+        known = self._note_settings(config)
         log_id = parse_topic_id(self._topic, topic.topic_id)
         self._continuity.check_writable(log_id)
         check_known(self._topic, known, writes=True)
@@ -390,5 +384,4 @@ class KafkaLog(SharedLog):
             preconnector.stop()
         for delivery in self._deliveries:
             await delivery.close()
-        self._queries.close()
-        await self._brokers.close()
+        await self._queries.close()

@@ -9,6 +9,7 @@ from typing import Final
 
 from confluent_kafka import Uuid
 
+from sharedlogkv.kafka.cluster.metadata import NO_TOPIC_ID
 from sharedlogkv.kafka.topic_settings import (
     CLEANUP_POLICY,
     DELETE_RETENTION,
@@ -25,9 +26,6 @@ from sharedlogkv_replica.core.reads.completeness import MIN_COMPACTION_LAG_SECON
 from sharedlogkv_replica.errors import LogRefused
 from sharedlogkv_replica.log.base import LogDescription
 
-NO_TOPIC_ID: Final = "A" * 22
-"""The zero id. librdkafka returns it for every topic if the broker's metadata has no ids (KIP-516)."""
-
 _URL_ALPHABET: Final = str.maketrans("+/", "-_")
 _REMEDY: Final = "use a broker that supports this setting as Apache Kafka does"
 
@@ -40,19 +38,18 @@ def format_topic_id(topic_id: Uuid | str) -> str:
     return str(topic_id).translate(_URL_ALPHABET)
 
 
-def parse_topic_id(topic: str, topic_id: Uuid) -> str:
+def parse_topic_id(topic: str, topic_id: str) -> str:
     """Return the id that a broker has reported for `topic`.
 
     Raises:
         LogRefused: the broker has no topic ids.
     """
-    log_id = format_topic_id(topic_id)
-    if log_id == NO_TOPIC_ID:
+    if topic_id == NO_TOPIC_ID:
         raise LogRefused(
             f"the broker reports no topic id for {topic}, so a replica could not notice that the topic was replaced; "
             "use a broker with topic ids, such as Apache Kafka 2.8 or newer"
         )
-    return log_id
+    return topic_id
 
 
 def parse_settings(topic: str, log_id: str, known: KnownConfig) -> LogDescription:

@@ -6,9 +6,9 @@ from types import SimpleNamespace
 
 import pytest
 import pytest_asyncio
-from confluent_kafka import Uuid
 
 from sharedlogkv.kafka.cluster.address import Address
+from sharedlogkv.kafka.cluster.metadata import NO_TOPIC_ID, PartitionMetadata
 from sharedlogkv.kafka.topic_settings import parse_declared
 from sharedlogkv_replica.errors import LogRefused
 from sharedlogkv_replica.log.base import LogDescription
@@ -31,7 +31,7 @@ COPIES = {"min.insync.replicas": "2", "unclean.leader.election.enable": "false"}
 @pytest.fixture
 def topic(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
     """Return the topic as the broker reports it."""
-    topic = SimpleNamespace(topic_id=Uuid(1, 2), partitions=[SimpleNamespace(id=0, isr=[])], config=CONFIG | COPIES)
+    topic = SimpleNamespace(topic_id="id", partitions={0: PartitionMetadata(1)}, config=CONFIG | COPIES)
 
     async def describe(_: TopicQueries) -> SimpleNamespace:
         return topic
@@ -64,7 +64,7 @@ async def test_the_timestamps_of_the_log_are_a_clock_only_if_the_brokers_set_the
 
 
 async def test_a_broker_without_topic_ids_is_refused(topic: SimpleNamespace, log: KafkaLog) -> None:
-    topic.topic_id = Uuid(0, 0)
+    topic.topic_id = NO_TOPIC_ID
     for call in (log.open, log.identify, lambda: claim(log)):
         with pytest.raises(LogRefused, match="reports no topic id for t"):
             await call()
@@ -139,6 +139,6 @@ async def test_an_empty_partition_beside_the_log_is_not_in_use(
 
     monkeypatch.setattr(TopicQueries, "_find_offset", find_offset)
     await log.open()
-    topic.partitions.append(SimpleNamespace(id=1, isr=[]))
+    topic.partitions[1] = PartitionMetadata(1)
     await log.describe()
     assert await log.count_other_partitions_in_use() == 0

@@ -1,0 +1,214 @@
+"""Queries and changes the topics of one cluster."""
+
+import asyncio
+import functools
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
+from typing import Final, TypeVar
+
+from confluent_kafka import KafkaError
+from confluent_kafka.admin import AclOperation, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic, ResourceType
+
+from sharedlogkv.kafka.admin.changes import Change, ChangeSender, choose_timeouts
+from sharedlogkv.kafka.admin.errors import ConnectionRejected, NoAnswer, NoCredentials, RequestFailed
+from sharedlogkv.kafka.admin.progress import ConnectionProgress, is_rejection
+from sharedlogkv.kafka.admin.queries import Boundary, read_config, read_offset
+from sharedlogkv.kafka.cluster.address import Address
+from sharedlogkv.kafka.cluster.brokers import Brokers
+from sharedlogkv.kafka.cluster.connection import BrokerConnection, RequestUnsupported
+from sharedlogkv.kafka.cluster.credentials import Credentials
+from sharedlogkv.kafka.cluster.handshake import connect
+from sharedlogkv.kafka.cluster.link import Link
+from sharedlogkv.kafka.cluster.metadata import Metadata
+from sharedlogkv.kafka.cluster.partition import SLOW_ANSWER_SECONDS, SLOW_CONNECT_SECONDS, Leader, Partition, TopicError
+from sharedlogkv.network.steps import STEP_SECONDS, Step, StepFailed
+
+T = TypeVar("T")
+
+FIRST_PAUSE_SECONDS: Final = 0.02
+LONGEST_PAUSE_SECONDS: Final = 0.2
+REJECTION_PAUSE_SECONDS: Final = 1.0
+"""Pauses before a query is repeated. A rejection may pass too: brokers learn of a new password one after the other."""
+
+
+class Admin:
+    """One client, which connects on demand. Use it within one event loop. All operations raise `AdminError`.
+
+    A query is repeated until a broker answers. A change is sent once.
+
+    Args:
+        bootstrap: addresses of one or more brokers.
+        read_credentials: returns the credentials for each new connection, or raises `OSError`.
+        client_id: name of the client.
+        timeout_seconds: time for each operation, without the time that slow connections need.
+
+    Attributes:
+        brokers: the connections, which other users of the cluster may share.
+        progress: the attempts to open them.
+    """
+
+    def __init__(
+        self,
+        bootstrap: Sequence[Address],
+        *,
+        read_credentials: Callable[[], Awaitable[Credentials]],
+        client_id: str,
+        timeout_seconds: float,
+    ) -> None:
+        open_connection = functools.partial(connect, read_credentials=read_credentials, client_id=client_id)
+        self.progress = ConnectionProgress(open_connection)
+        self.brokers = Brokers(bootstrap, self.progress.connect)
+        self._read_credentials = read_credentials
+        self._timeout_seconds = timeout_seconds
+        self._changes = ChangeSender(client_id)
+        self._is_closed = False
+
+    async def list_brokers(self) -> Mapping[int, Address]:
+        """Return the live brokers by id."""
+        return (await self._repeat(lambda: self.brokers.describe(None))).brokers
+
+    async def describe_topic(self, topic: str) -> Metadata:
+        """Return a topic with our rights on it."""
+        metadata = await self._repeat(lambda: self.brokers.describe(topic, with_operations=True))
+        if metadata.error_code != 0:
+            raise RequestFailed(metadata.error_code)
+        return metadata
+
+    async def refresh(self, partition: Partition, *, timeout_seconds: float | None = None) -> Metadata:
+        """Return the partition's topic. All users of `partition` learn of a new leader."""
+        return await self._repeat(partition.describe, timeout_seconds=timeout_seconds)
+
+    async def describe_config(self, topic: str) -> Mapping[str, str | None]:
+        """Return a topic's settings."""
+        request = functools.partial(read_config, kind=ResourceType.TOPIC, name=topic)
+        return await self._repeat(lambda: self.brokers.ask(request))
+
+    async def describe_broker_config(self, brokers: Mapping[int, Address]) -> Mapping[str, str | None]:
+        """Return the settings of one of these brokers, or no settings after any failure.
+
+        The request needs an optional right, and managed services may not answer it at all. So it is sent once.
+        """
+        links = {broker_id: self.brokers.shared_link(address) for broker_id, address in brokers.items()}
+        for broker_id in sorted(links, key=lambda each: not links[each].alive)[:1]:
+            with suppress(ConnectionError, RequestFailed, TimeoutError):
+                async with self.progress.timeout(self._timeout_seconds):
+                    return await read_config(await links[broker_id].connection(), ResourceType.BROKER, str(broker_id))
+        return {}
+
+    async def find_offset(
+        self, partition: Partition, boundary: Boundary, *, timeout_seconds: float | None = None
+    ) -> int:
+        """Return an offset from the partition's current leader.
+
+        A new leader tells no end until it has reached the end of the former leader (KIP-207). This waits for it.
+        """
+
+        async def attempt() -> int:
+            leader = await partition.find_leader()
+            try:
+                offset = await self._ask_leader(partition, leader, boundary)
+            except ConnectionError:
+                if partition.leader == leader:
+                    partition.forget_leader()
+                raise
+            if offset < 0 or partition.leader not in (leader, None):
+                raise ConnectionError(f"the leader of {partition.topic} has changed, and tells no offset yet")
+            return offset
+
+        return await self._repeat(attempt, timeout_seconds=timeout_seconds, led_by=partition)
+
+    async def create_topic(self, topic: str, replication_factor: int, config: Mapping[str, str]) -> None:
+        """Create a topic with one partition."""
+        wanted = NewTopic(topic, 1, replication_factor, config=dict(config))
+        await self._change(lambda client, seconds: client.create_topics([wanted], request_timeout=seconds))
+
+    async def alter_topic(self, topic: str, config: Mapping[str, str]) -> None:
+        """Change these settings, and keep the others."""
+        entries = [ConfigEntry(*entry, incremental_operation=AlterConfigOpType.SET) for entry in config.items()]
+        wanted = ConfigResource(ResourceType.TOPIC, topic, incremental_configs=entries)
+        await self._change(lambda client, seconds: client.incremental_alter_configs([wanted], request_timeout=seconds))
+
+    async def delete_topic(self, topic: str) -> None:
+        """Delete a topic. A missing topic is no error."""
+        try:
+            await self._change(lambda client, seconds: client.delete_topics([topic], request_timeout=seconds))
+        except RequestFailed as error:
+            if not error.is_missing:
+                raise
+
+    async def close(self) -> None:
+        """Close all connections of `brokers`. Running and later queries raise `NoAnswer`."""
+        self._is_closed = True
+        await self.brokers.close()
+        await self._changes.close()
+
+    async def _ask_leader(self, partition: Partition, leader: Leader, boundary: Boundary) -> int:
+        """Return the offset, or -1 if the leader does not know it yet. Raise `ConnectionError` if it may not lead."""
+        link = self.brokers.shared_link(leader.address)
+        slow_seconds = SLOW_ANSWER_SECONDS if link.alive else SLOW_CONNECT_SECONDS
+        try:
+            async with partition.while_led_by(leader.address, after_seconds=slow_seconds):
+                connection = await link.connection()
+                return await read_offset(connection, partition.topic, partition.number, boundary, epoch=leader.epoch)
+        except RequestFailed as error:
+            if error.is_denied:
+                raise
+            if error.code == KafkaError.OFFSET_NOT_AVAILABLE:
+                return -1
+            raise ConnectionError(f"{leader.address} answers {error}") from error
+
+    async def _change(self, change: Change) -> None:
+        """Send a change, once our own connection has found a live broker and has proved the login."""
+
+        async def probe(connection: BrokerConnection) -> Link:
+            link = self.brokers.shared_link(connection.address)
+            await connection.read_versions()
+            return link
+
+        link = await self._repeat(lambda: self.brokers.ask(probe))
+        try:
+            async with asyncio.timeout(STEP_SECONDS):
+                credentials = await self._read_credentials()
+        except OSError as error:
+            raise NoCredentials(str(error) or f"{Step.CREDENTIALS.value} gets no answer") from error
+        timeouts = choose_timeouts(link.opened_by.seconds if link.opened_by else {}, self._timeout_seconds)
+        await self._changes.send(change, link.address, credentials, timeouts)
+
+    async def _repeat(
+        self,
+        attempt: Callable[[], Awaitable[T]],
+        *,
+        timeout_seconds: float | None = None,
+        led_by: Partition | None = None,
+    ) -> T:
+        """Repeat a query after each `ConnectionError`. `led_by` is given if only the partition's leader can answer."""
+        began, pause_seconds = asyncio.get_running_loop().time(), FIRST_PAUSE_SECONDS
+        failure: ConnectionError | None = None
+        with suppress(TimeoutError):
+            async with self.progress.timeout(timeout_seconds or self._timeout_seconds):
+                while not self._is_closed:
+                    try:
+                        return await attempt()
+                    except TopicError as error:
+                        raise RequestFailed(error.code) from error
+                    except ConnectionError as error:
+                        _raise_if_lasting(failure := error)
+                    await asyncio.sleep(REJECTION_PAUSE_SECONDS if is_rejection(failure) else pause_seconds)
+                    pause_seconds = min(2 * pause_seconds, LONGEST_PAUSE_SECONDS)
+                raise NoAnswer("the client was closed")
+        if rejection := self.progress.find_rejection(since=began):
+            raise ConnectionRejected(str(rejection)) from rejection
+        awaited = self.brokers.shared_link(led_by.leader.address) if led_by and led_by.leader else self.brokers
+        raise NoAnswer(str(failure or awaited.problem)) from failure
+
+
+def list_acls(topic: Metadata) -> frozenset[str]:
+    """Return our operations as Kafka's tools spell them (`DescribeConfigs`); none if the broker does not tell them."""
+    return frozenset(each.name.title().replace("_", "") for each in AclOperation if topic.operations >> each.value & 1)
+
+
+def _raise_if_lasting(error: ConnectionError) -> None:
+    if isinstance(error, RequestUnsupported):
+        raise RequestFailed(KafkaError.UNSUPPORTED_VERSION, str(error)) from error
+    if isinstance(error, StepFailed) and error.step is Step.CREDENTIALS:
+        raise NoCredentials(str(error.__cause__) or str(error)) from error.__cause__
