@@ -20,6 +20,7 @@ from sharedlogkv_replica.core.records import Batch, Entry, Offset, Position
 from sharedlogkv_replica.log.base import SharedLog
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim, FencedWriter
 from sharedlogkv_replica.log.kafka import log as kafka_log
+from sharedlogkv_replica.log.kafka.coordinator import Coordinator
 from sharedlogkv_replica.log.kafka.delivery import BatchDelivery
 from sharedlogkv_replica.replication.follow import record_gate
 from sharedlogkv_replica.replication.replica import Replica
@@ -73,9 +74,10 @@ class StaleReads(LateReplica):
 class SelfishDelivery(BatchDelivery):
     """Uses a producer id of its own, so that its claims fence no other replica."""
 
-    async def raise_epoch(self, transactional_id: str, deadline: float) -> ProducerIdentity:
+    async def raise_epoch(self, coordinator: Coordinator, deadline: float) -> ProducerIdentity:
         """Raise the epoch of a transactional id that no other replica uses."""
-        return await super().raise_epoch(f"{transactional_id}-{OWN_ID}", deadline)
+        own = Coordinator(self._partition_leader.partition.brokers, f"{coordinator.transactional_id}-{OWN_ID}")
+        return await super().raise_epoch(own, deadline)
 
 
 class SelfishWriter(FencedWriter):

@@ -12,9 +12,14 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from sharedlogkv.kafka.cluster.address import Address
+from sharedlogkv.kafka.cluster.brokers import Brokers
 from sharedlogkv.kafka.cluster.connection import BrokerConnection
-from sharedlogkv.kafka.cluster.metadata import PartitionMetadata
+from sharedlogkv.kafka.cluster.metadata import Metadata, PartitionMetadata
+from sharedlogkv.kafka.cluster.partition import Partition
+from sharedlogkv.kafka.cluster.produce import Produced
 from sharedlogkv_replica.core.control_records import ProducerIdentity
+from sharedlogkv_replica.log.kafka.partition_leader import PartitionLeader
+from tests.support.log.virtual_cluster import Wire
 
 ADDRESS = Address("model", 9092)
 _HEADER = struct.Struct(">qiibIhiqqqhii")
@@ -74,7 +79,11 @@ class ModelPartition:
         self._late: list[bytes] = []
         self._producer_ids = 0
 
-    async def connect(self, _: Address) -> "ModelConnection":
+    def build_leader(self) -> PartitionLeader:
+        """Return the connections of a new writer."""
+        return PartitionLeader(Partition(Brokers([ADDRESS], self.connect), "t"))
+
+    async def connect(self, *_: object) -> "ModelConnection":
         """Return a connection, or raise `ConnectionError`, as the script says."""
         self.connections += 1
         happening = self.happens()
@@ -147,21 +156,22 @@ class ModelConnection(BrokerConnection):
     def __init__(self, partition: ModelPartition, *, denied: bool) -> None:
         self._partition = partition
         self._denied = denied
-        self._alive = True
+        super().__init__(ADDRESS, Wire().channel)
+        self.versions = dict.fromkeys(range(64), (0, 12))
 
-    @property
-    def alive(self) -> bool:
-        return self._alive
-
-    async def find_leader(self, topic: str) -> PartitionMetadata:
-        return PartitionMetadata(29, None, (ADDRESS,)) if self._denied else PartitionMetadata(0, ADDRESS, (ADDRESS,))
+    async def describe(self, topic: str | None, *, with_operations: bool = False) -> Metadata:
+        return Metadata({0: ADDRESS}, {0: PartitionMetadata(0)}, 29 if self._denied else 0)
 
     async def find_coordinator(self, transactional_id: str) -> tuple[int, Address]:
         if not self._partition.has_coordinator:
-            await asyncio.sleep(3600)
+            await self.channel.send(0, 0, b"")  # gets no answer
         return 0, ADDRESS
 
-    async def init_producer_id(self, transactional_id: str | None) -> tuple[int, ProducerIdentity]:
+    async def init_producer_id(self, transactional_id: str | None) -> tuple[int, int, int]:
+        code, producer = self._init_producer_id(transactional_id)
+        return code, producer.producer_id, producer.epoch
+
+    def _init_producer_id(self, transactional_id: str | None) -> tuple[int, ProducerIdentity]:
         match self._partition.happens():
             case Happening.REQUEST_LOST | Happening.ANSWER_LOST as happening:
                 raise ConnectionError(happening.value)
@@ -174,9 +184,8 @@ class ModelConnection(BrokerConnection):
             case _:
                 return 0, self._partition.raise_epoch()
 
-    async def produce(self, topic: str, batch: bytes, *, timeout_ms: int) -> tuple[int, int, int]:
-        assert timeout_ms > 0
-        return *await self._produce(batch), -1
+    async def produce(self, topic: str, batch: bytes) -> Produced:
+        return Produced(*await self._produce(batch))
 
     async def _produce(self, batch: bytes) -> tuple[int, int]:
         assert self.alive
@@ -212,9 +221,3 @@ class ModelConnection(BrokerConnection):
             case Happening.FENCED:
                 partition.fence(batch)
                 return partition.append(batch)
-
-    def abort(self) -> "asyncio.Future[None]":
-        self._alive = False
-        done: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        done.set_result(None)
-        return done

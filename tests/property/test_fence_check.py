@@ -15,8 +15,7 @@ from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.fenced_writer import NoFence, require_refusal
 from sharedlogkv_replica.log.kafka.delivery import BatchDelivery
 from sharedlogkv_replica.log.kafka.fence_check import FenceCheck
-from sharedlogkv_replica.log.kafka.partition_leader import PartitionLeader
-from tests.property.model_partition import ADDRESS, Happening, ModelPartition
+from tests.property.model_partition import Happening, ModelPartition
 from tests.support import virtual_time
 
 TIMEOUT_SECONDS = 5.0
@@ -24,8 +23,8 @@ TIMEOUT_SECONDS = 5.0
 
 @asynccontextmanager
 async def open_delivery(partition: ModelPartition) -> AsyncIterator[BatchDelivery]:
-    leader = PartitionLeader([ADDRESS], "t", connect=partition.connect)
-    delivery = BatchDelivery(leader, broker_timeout_ms=1000, counters=LogCounters())
+    leader = partition.build_leader()
+    delivery = BatchDelivery(leader, counters=LogCounters())
     try:
         yield delivery
     finally:
@@ -36,7 +35,8 @@ def check(partition: ModelPartition, times: int) -> list[type[Exception] | None]
     """Return the class of each test's error; None for a pass."""
 
     async def main() -> list[type[Exception] | None]:
-        fence_check, results = FenceCheck(lambda: open_delivery(partition), counters=LogCounters()), []
+        delivery = BatchDelivery(partition.build_leader(), counters=LogCounters())
+        fence_check, results = FenceCheck(delivery, counters=LogCounters()), []
         for _ in range(times):
             try:
                 results.append(await fence_check.run(asyncio.get_running_loop().time() + TIMEOUT_SECONDS))

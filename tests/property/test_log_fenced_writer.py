@@ -18,9 +18,9 @@ from sharedlogkv_replica.errors import Fenced, LogRefused, LogUnavailable, Outco
 from sharedlogkv_replica.log.continuity import Continuity
 from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.fenced_writer import FencedWriter
+from sharedlogkv_replica.log.kafka.coordinator import Coordinator
 from sharedlogkv_replica.log.kafka.delivery import BatchDelivery
-from sharedlogkv_replica.log.kafka.partition_leader import PartitionLeader
-from tests.property.model_partition import ADDRESS, Happening, ModelPartition
+from tests.property.model_partition import Happening, ModelPartition
 from tests.support import virtual_time
 from tests.support.log.fenced_contract import claim, write
 
@@ -62,11 +62,12 @@ class Contest:
         self.writers = [self._new_writer(), self._new_writer()]
 
     def _new_writer(self) -> FencedWriter:
-        link = PartitionLeader([ADDRESS], "t", connect=self.partition.connect)
-        delivery = BatchDelivery(link, broker_timeout_ms=1000, counters=self.counters)
+        link = self.partition.build_leader()
+        delivery = BatchDelivery(link, counters=self.counters)
+        coordinator = Coordinator(link.partition.brokers, "t")
         return FencedWriter(
             delivery.append,
-            lambda deadline: delivery.raise_epoch("t", deadline),
+            lambda deadline: delivery.raise_epoch(coordinator, deadline),
             close=delivery.close,
             continuity=Continuity("t", expected_id=None),
             counters=self.counters,

@@ -13,9 +13,8 @@ from sharedlogkv_replica.core.records import Entry, Offset
 from sharedlogkv_replica.errors import LogRefused, LogUnavailable, OutcomeUnknown
 from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.kafka.delivery import BatchDelivery
-from sharedlogkv_replica.log.kafka.partition_leader import PartitionLeader
 from sharedlogkv_replica.log.kafka.writer import UnfencedWriter
-from tests.property.model_partition import ADDRESS, Happening, ModelPartition
+from tests.property.model_partition import Happening, ModelPartition
 from tests.support import virtual_time
 
 TIMEOUT_SECONDS = 5.0
@@ -37,8 +36,8 @@ async def write(
 ) -> list[Offset | Failed]:
     """Append one batch after the other, each given as (number of records, seconds until it is cancelled)."""
     counters = counters or LogCounters()
-    link = PartitionLeader([ADDRESS], "t", connect=partition.connect)
-    delivery = BatchDelivery(link, broker_timeout_ms=1000, counters=counters)
+    link = partition.build_leader()
+    delivery = BatchDelivery(link, counters=counters)
     writer = UnfencedWriter(delivery, counters=counters)
     outcomes: list[Offset | Failed] = []
     for number, (count, timeout_seconds) in enumerate(appends):
@@ -102,7 +101,7 @@ def test_every_batch_is_written_at_most_once_and_in_order(
 
 def test_the_outcome_stays_unknown_if_a_resend_is_refused() -> None:
     counters = LogCounters()
-    partition = ModelPartition([Happening.ANSWERED] * 3 + [Happening.ANSWER_LOST, Happening.DENIED])
+    partition = ModelPartition([Happening.ANSWERED] * 3 + [Happening.ANSWER_LOST, Happening.ANSWERED, Happening.DENIED])
     outcomes = virtual_time.run(write(partition, [(1, None), (1, None)], set(), counters=counters))
     assert outcomes == [Failed.UNKNOWN, 2], "between them is the fence"
     assert (counters.abandoned_batches, counters.fenced_producers, counters.write_outages) == (1, 1, 1)

@@ -1,6 +1,7 @@
 """An event loop whose clock jumps to the next timer instead of waiting for it: long deadlines take no time."""
 
 import asyncio
+import functools
 import selectors
 from collections.abc import Coroutine
 from typing import Any, TypeVar
@@ -46,3 +47,13 @@ def run(main: Coroutine[Any, Any, T]) -> T:
     """Runs `main` in a new loop with virtual time."""
     with asyncio.Runner(loop_factory=VirtualTimeLoop) as runner:
         return runner.run(main)
+
+
+def in_virtual_time(test):
+    """Make a coroutine function a test that runs with `run`."""
+
+    @functools.wraps(test)
+    def run_test(*arguments, **options):
+        run(test(*arguments, **options))
+
+    return run_test

@@ -6,8 +6,11 @@ from dataclasses import dataclass
 from typing import Final
 
 from sharedlogkv.kafka.cluster.address import Address
+from sharedlogkv.kafka.cluster.brokers import Brokers
 from sharedlogkv.kafka.cluster.connection import BrokerConnection
 from sharedlogkv.kafka.cluster.handshake import connect
+from sharedlogkv.kafka.cluster.partition import Partition
+from sharedlogkv.network.steps import Attempt
 from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.log.counters import LogCounters
@@ -15,15 +18,9 @@ from sharedlogkv_replica.log.kafka.delivery import BatchDelivery
 from sharedlogkv_replica.log.kafka.encode import build_batch
 from sharedlogkv_replica.log.kafka.log import parse_location
 from sharedlogkv_replica.log.kafka.partition_leader import PartitionLeader
-from tests.support.log.broker_connection import wait_for_connection
 from tests.support.log.kafka import KafkaSite
-from tests.support.log.site import DEADLINE_SECONDS
 from tests.support.tcp_proxy import TcpProxy, tcp_proxy
 
-REQUEST_SECONDS: Final = 0.4
-"""Time after which a request through the proxy counts as lost."""
-
-BROKER_MS: Final = 200
 NOW_MS: Final = 1_700_000_000_000
 
 
@@ -51,13 +48,7 @@ class ProxiedPartition:
         """Send a batch under any producer identity, without the proxy. Return the broker's error code."""
         batch = build_batch(entries, producer=producer, sequence=sequence, now_ms=NOW_MS)
         connection = await self.direct.connection()
-        code, _, _ = await connection.produce(self.site.topic, batch, timeout_ms=5000)
-        return code
-
-
-async def connect_directly(address: Address) -> BrokerConnection:
-    """Return a connection without the proxy."""
-    return await wait_for_connection(address, timeout_seconds=DEADLINE_SECONDS, options={})
+        return (await connection.produce(self.site.topic, batch)).error_code
 
 
 @asynccontextmanager
@@ -66,15 +57,14 @@ async def proxied(site: KafkaSite) -> AsyncIterator[ProxiedPartition]:
     bootstrap = parse_location(site.url).bootstrap
     async with tcp_proxy() as proxy:
 
-        async def connect_by_proxy(address: Address) -> BrokerConnection:
-            port = await proxy.port_to(*address)
-            return await connect(Address("127.0.0.1", port), timeout_seconds=REQUEST_SECONDS, options={})
+        async def connect_by_proxy(address: Address, attempt: Attempt) -> BrokerConnection:
+            return await connect(Address("127.0.0.1", await proxy.port_to(*address)), attempt)
 
         counters = LogCounters()
-        link = PartitionLeader(bootstrap, site.topic, connect=connect_by_proxy)
-        delivery = BatchDelivery(link, broker_timeout_ms=BROKER_MS, counters=counters)
-        direct = PartitionLeader(bootstrap, site.topic, connect=connect_directly)
+        link = PartitionLeader(Partition(Brokers(bootstrap, connect_by_proxy), site.topic))
+        direct = PartitionLeader(Partition(Brokers(bootstrap, connect), site.topic))
         try:
-            yield ProxiedPartition(site, proxy, link, delivery, direct, counters)
+            yield ProxiedPartition(site, proxy, link, BatchDelivery(link, counters=counters), direct, counters)
         finally:
-            await direct.close()
+            await link.partition.brokers.close()
+            await direct.partition.brokers.close()

@@ -5,19 +5,20 @@ import contextlib
 import ssl
 from collections.abc import AsyncIterator, Callable
 from typing import Final
+from unittest.mock import AsyncMock
 
 import pytest
 import uvloop
 
 from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv.kafka.cluster.connection import BrokerConnection
+from sharedlogkv.kafka.cluster.credentials import Credentials
+from sharedlogkv.kafka.cluster.handshake import connect
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.log.kafka.encode import NO_PRODUCER, build_batch
 from sharedlogkv_replica.log.kafka.log import parse_location
-from tests.integration.log.proxied_partition import connect_directly
 from tests.support.certificates import client_context, create_authority, issue
 from tests.support.eventually import eventually
-from tests.support.log.broker_connection import wait_for_connection
 from tests.support.log.kafka import KafkaCluster
 from tests.support.log.site import DEADLINE_SECONDS
 
@@ -57,10 +58,10 @@ class Relay:
 async def relayed(broker: Address, *, tls: bool) -> AsyncIterator[tuple[BrokerConnection, Relay]]:
     relay, context = Relay(broker), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     issue(AUTHORITY).load_into(context)
-    options = {"security_protocol": "SSL", "ssl_context": client_context(AUTHORITY)} if tls else {}
+    credentials = Credentials(context=client_context(AUTHORITY) if tls else None)
     async with await asyncio.start_server(relay.serve, "127.0.0.1", 0, ssl=context if tls else None) as server:
         address = Address(*server.sockets[0].getsockname())
-        connection = await wait_for_connection(address, timeout_seconds=2 * DEADLINE_SECONDS, options=options)
+        connection = await connect(address, read_credentials=AsyncMock(return_value=credentials))
         try:
             yield connection, relay
         finally:
@@ -74,16 +75,17 @@ def test_batches_and_other_requests_share_a_connection_until_it_is_closed(
     kafka_cluster: KafkaCluster, new_loop: Callable[[], asyncio.AbstractEventLoop], tls: bool, closer: str
 ) -> None:
     async def main(topic: str) -> None:
-        direct = await connect_directly(parse_location(f"kafka://{kafka_cluster.bootstrap_servers}/t").bootstrap[0])
-        leader = (await direct.find_leader(topic)).leader
+        direct = await connect(parse_location(f"kafka://{kafka_cluster.bootstrap_servers}/t").bootstrap[0])
+        metadata = await direct.describe(topic)
         await direct.abort()
-        assert leader is not None
+        leader = metadata.brokers[metadata.partitions[0].leader_id]
         async with relayed(leader, tls=tls) as (connection, relay):
             for offset in (1, 2):
-                assert (await connection.produce(topic, BATCH, timeout_ms=5000))[:2] == (0, offset)
-                assert (await connection.find_leader(topic)).leader == leader
+                assert (await connection.produce(topic, BATCH))[:2] == (0, offset)
+                assert (await connection.describe(topic)).topic_id == metadata.topic_id
             relay.is_silent = True
-            unanswered = connection.produce(topic, BATCH, timeout_ms=5000)
+            unanswered = asyncio.create_task(connection.produce(topic, BATCH))
+            await asyncio.sleep(0)
             assert relay.client is not None
             connection.abort() if closer == "writer" else relay.client.close()
             with pytest.raises(ConnectionError, match="lost"):

@@ -13,14 +13,16 @@ import pytest_asyncio
 from confluent_kafka import KafkaError
 
 from sharedlogkv.kafka.cluster.address import Address
+from sharedlogkv.kafka.cluster.handshake import connect
 from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.records import BARRIER_KEY, Entry, Offset, Position
 from sharedlogkv_replica.errors import Fenced, LogRefused, LogUnavailable, OutcomeUnknown
 from sharedlogkv_replica.log.continuity import Continuity
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim, FencedWriter, NoFence
 from sharedlogkv_replica.log.kafka import delivery
+from sharedlogkv_replica.log.kafka.coordinator import Coordinator
 from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location
-from tests.integration.log.proxied_partition import ProxiedPartition, connect_directly, proxied
+from tests.integration.log.proxied_partition import ProxiedPartition, proxied
 from tests.support.eventually import eventually
 from tests.support.log.fenced_contract import CLAIM_KEY, claim, contents
 from tests.support.log.kafka import COMPACTED, KafkaSite
@@ -63,7 +65,9 @@ class Bench(ProxiedPartition):
         """Raise the epoch, as a candidate does before it appends its claim."""
         async with asyncio.timeout(DEADLINE_SECONDS):
             while True:
-                code, producer = await self.direct.raise_epoch(transactional_id(self.site))
+                code, producer = await Coordinator(
+                    self.direct.partition.brokers, transactional_id(self.site)
+                ).raise_epoch()
                 if code == 0:
                     return ProducerIdentity(producer.producer_id, producer.epoch)
 
@@ -79,9 +83,10 @@ def entry(value: str) -> Entry:
 @pytest_asyncio.fixture(name="bench")
 async def _bench(site: KafkaSite) -> AsyncIterator[Bench]:
     async with proxied(site) as partition:
+        coordinator = Coordinator(partition.link.partition.brokers, transactional_id(site))
         producer = FencedWriter(
             partition.delivery.append,
-            lambda deadline: partition.delivery.raise_epoch(transactional_id(site), deadline),
+            lambda deadline: partition.delivery.raise_epoch(coordinator, deadline),
             close=partition.delivery.close,
             continuity=Continuity(site.topic, expected_id=None),
             counters=partition.counters,
@@ -176,6 +181,7 @@ async def test_a_leader_that_renews_its_transactional_id_keeps_its_claim(
     leader = (await bench.claim()).producer
     for number in range(3):
         await bench.append(str(number))
+        await bench.delivery._renewal
     assert await bench.values() == ["a", "0", "1", "2"]
     newest = await bench.raise_epoch()
     assert newest.producer_id == leader.producer_id
@@ -266,12 +272,12 @@ async def test_sequences_count_records(bench: Bench) -> None:
 async def test_a_claim_fences_the_old_producer_id_after_its_last_epoch(bench: Bench) -> None:
     """The epochs of the new producer id do not fence the old one."""
     leader = (await bench.claim()).producer
-    connection = await connect_directly(await bench.coordinator())
+    connection = await connect(await bench.coordinator())
     slow = leader
     while slow.epoch < LAST_EPOCH:
-        code, producer = await connection.init_producer_id(transactional_id(bench.site))
+        code, *identity = await connection.init_producer_id(transactional_id(bench.site))
         if code == 0:
-            slow = ProducerIdentity(producer.producer_id, producer.epoch)
+            slow = ProducerIdentity(*identity)
         assert slow.producer_id == leader.producer_id
     connection.abort()
     assert await bench.send(leader, 1, [entry("still leads")]) == 0

@@ -11,12 +11,13 @@ import pytest
 import pytest_asyncio
 from confluent_kafka import KafkaError
 
+from sharedlogkv.kafka.cluster.channel import SILENCE_SECONDS
 from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.records import BARRIER_KEY, Entry, Offset
 from sharedlogkv_replica.errors import LogUnavailable, OutcomeUnknown, RecordTooLarge
 from sharedlogkv_replica.log.fenced_writer import FENCE_EPOCH
 from sharedlogkv_replica.log.kafka.writer import UnfencedWriter
-from tests.integration.log.proxied_partition import REQUEST_SECONDS, ProxiedPartition, proxied
+from tests.integration.log.proxied_partition import ProxiedPartition, proxied
 from tests.support.eventually import eventually
 from tests.support.log.kafka import KafkaSite
 from tests.support.log.site import DEADLINE_SECONDS, numbered, opened, read_to
@@ -131,7 +132,8 @@ async def test_without_a_fence_the_broker_accepts_an_abandoned_batch(bench: Benc
 async def test_a_fence_also_works_for_a_producer_id_that_never_wrote(bench: Bench) -> None:
     connection = await bench.direct.connection()
     for wrote_before in (True, False):
-        code, old = await connection.init_producer_id(None)
+        code, *identity = await connection.init_producer_id(None)
+        old = ProducerIdentity(*identity)
         assert code == 0
         sequence = 0
         if wrote_before:
@@ -152,7 +154,7 @@ async def test_a_fence_without_a_response_is_repeated_before_the_next_batch(benc
     with pytest.raises(OutcomeUnknown):
         await bench.append(entry("unknown"), timeout_seconds=0.2)
     with pytest.raises(LogUnavailable):
-        await bench.append(entry("never sent"), timeout_seconds=8 * REQUEST_SECONDS)
+        await bench.append(entry("never sent"), timeout_seconds=SILENCE_SECONDS)
     assert bench.proxy.lost_answers >= 2, "that to the batch, and that to the fence"
     bench.proxy.lose_answers_to = None
     await bench.append(entry("last"))

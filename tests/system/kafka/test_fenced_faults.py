@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 
 import pytest
 
+from sharedlogkv.kafka.cluster.handshake import connect
 from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.records import BARRIER, Entry, LogRecord, Offset
 from sharedlogkv_replica.errors import Fenced, LogUnavailable, OutcomeUnknown
@@ -20,7 +21,6 @@ from sharedlogkv_replica.log.kafka.encode import build_batch
 from sharedlogkv_replica.log.kafka.log import parse_location
 from tests.support.background import in_background
 from tests.support.eventually import eventually
-from tests.support.log.broker_connection import wait_for_connection
 from tests.support.log.fenced_contract import CLAIM_KEY, check_terms, claim, contents, write
 from tests.support.log.kafka import KafkaCluster, KafkaSite
 from tests.support.log.site import opened
@@ -175,15 +175,14 @@ async def test_a_broker_forgets_the_fence_of_who_wrote_nothing_for_long_and_a_ne
 async def _lands(site: KafkaSite, producer: ProducerIdentity) -> None:
     """Sends a barrier in the writer's name until the broker takes it."""
     [address, *_] = parse_location(site.url).bootstrap
-    connection = await wait_for_connection(address, timeout_seconds=RECOVERY_SECONDS, options={})
-    leader = (await connection.find_leader(site.topic)).leader
+    connection = await connect(address)
+    metadata = await connection.describe(site.topic)
     connection.abort()
-    assert leader is not None
-    connection = await wait_for_connection(leader, timeout_seconds=RECOVERY_SECONDS, options={})
+    connection = await connect(metadata.brokers[metadata.partitions[0].leader_id])
     batch = build_batch([BARRIER], producer=producer, sequence=0, now_ms=time.time_ns() // 1_000_000)
     code = 47
     async with asyncio.timeout(RECOVERY_SECONDS):
         while code == 47:
-            code, _, _ = await connection.produce(site.topic, batch, timeout_ms=5000)
+            code = (await connection.produce(site.topic, batch)).error_code
     connection.abort()
     assert code == 0

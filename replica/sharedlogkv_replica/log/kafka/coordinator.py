@@ -13,7 +13,7 @@ from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.errors import LogRefused
 from sharedlogkv_replica.log.kafka.encode import NO_PRODUCER
 from sharedlogkv_replica.log.kafka.errors import ErrorKind, kind_of_error, name_of_error
-from sharedlogkv_replica.log.kafka.versions import CLAIM_REQUESTS, describe_missing
+from sharedlogkv_replica.log.kafka.versions import CLAIM_REQUESTS, WRITER_REQUESTS, describe_missing
 
 logger = logging.getLogger(__name__)
 
@@ -65,13 +65,16 @@ class Coordinator:
     @asynccontextmanager
     async def _use(self, address: Address) -> AsyncIterator[BrokerConnection]:
         """Yield the connection to the coordinator, and remember its address if the block succeeds."""
-        self._address = None
         link = self._brokers.shared_link(address)
         slow_seconds = min(link.latency.scale(SLOW_CONNECT_SECONDS), SLOW_ANSWER_SECONDS)
-        async with unless_replaced(address, self._wait_for_other, after_seconds=slow_seconds):
-            connection = await link.connection()
-            _check_versions(connection)
-            yield connection
+        try:
+            async with unless_replaced(address, self._wait_for_other, after_seconds=slow_seconds):
+                connection = await link.connection()
+                _check_versions(connection)
+                yield connection
+        except BaseException:
+            self._address = None
+            raise
         self._address = address
 
     async def _find(self, *, avoid: Address | None = None) -> tuple[int, Address]:
@@ -94,7 +97,7 @@ class Coordinator:
 
 
 def _check_versions(connection: BrokerConnection) -> None:
-    if missing := describe_missing(CLAIM_REQUESTS, connection.versions):
+    if missing := describe_missing((*WRITER_REQUESTS, *CLAIM_REQUESTS), connection.versions):
         raise LogRefused(f"the broker {connection} {missing}")
 
 

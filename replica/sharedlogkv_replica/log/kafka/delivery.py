@@ -206,6 +206,8 @@ class BatchDelivery:
                         code, answer = await attempt()
                         if code == 0:
                             return answer
+                        if kind_of_error(code) is ErrorKind.REFUSED:
+                            self._partition_leader.drop()  # a new connection may have new credentials
                         if refusal := final_error(code):
                             raise refusal
                         last_error = ConnectionError(f"the broker answers {explain_error(code)}")

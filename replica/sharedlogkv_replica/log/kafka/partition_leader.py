@@ -93,8 +93,8 @@ class PartitionLeader:
 
     def drop(self) -> None:
         """Close the connection to the leader. The next `connection()` finds the leader again."""
-        self.partition.forget_leader()
         if self._link is not None:
+            self.partition.forget_leader(self._link.address)
             self._link.drop()
 
     def close(self) -> None:

@@ -29,6 +29,9 @@ LONGEST_HEAD_START_SECONDS: Final = 1.0
 FAILURES_LIMIT: Final = 3
 """A request fails once this many brokers have failed. So a wrong password is not tried on a whole cluster at once."""
 
+SUSPICION_SECONDS: Final = 10.0
+"""A broker that has failed or was slow counts as healthy again if the cluster lists it after this time."""
+
 CLOSE_SECONDS: Final = 1.0
 """Releasing a socket waits for no broker, so only a bug reaches this limit."""
 
@@ -45,6 +48,7 @@ class Brokers:
         self._bootstrap = tuple(bootstrap)
         self._connect = connect
         self._addresses = list(dict.fromkeys(bootstrap))  # the most promising first
+        self._failed_at: dict[Address, float] = {}  # by the event loop's clock
         self._shared_links: dict[Address, Link] = {}
         self._links: weakref.WeakSet[Link] = weakref.WeakSet()
         self._is_closed = False
@@ -87,7 +91,7 @@ class Brokers:
     async def ask(self, request: Callable[[BrokerConnection], Awaitable[T]], *, avoid: Address | None = None) -> T:
         """Return the first answer of any broker. The request must do no harm if it runs twice, or is cancelled.
 
-        The caller limits the time. The broker at `avoid` is asked last.
+        The caller limits the time. The broker at `avoid` is asked after the other healthy ones.
 
         Raises:
             ConnectionError: the error of the first broker, if all that were asked have failed.
@@ -98,7 +102,7 @@ class Brokers:
                 await asyncio.sleep(SHORTEST_HEAD_START_SECONDS)
             return await request(await link.connection())
 
-        waiting = collections.deque(sorted(self._addresses, key=lambda address: address == avoid))
+        waiting = collections.deque(sorted(self._addresses, key=lambda each: (each in self._failed_at, each == avoid)))
         failures_limit = min(FAILURES_LIMIT, len(waiting))
         running: dict[asyncio.Task[T], Link] = {}
         errors: dict[Link, ConnectionError] = {}
@@ -120,6 +124,7 @@ class Brokers:
                         waiting.append(link.address)  # It may return while another broker is silent.
                     else:
                         self._addresses.sort(key=link.address.__ne__)
+                        self._failed_at.pop(link.address, None)
                         return answer
         finally:
             for task, link in running.items():
@@ -130,6 +135,7 @@ class Brokers:
 
     def prefer_another(self) -> None:
         """Ask another broker first. A broker that has lost its controller answers with old metadata."""
+        self._failed_at = {each: at for each, at in self._failed_at.items() if not self.shared_link(each).alive}
         self._addresses.insert(FAILURES_LIMIT - 1, self._addresses.pop(0))  # Only a few get a connection.
 
     async def close(self) -> None:
@@ -146,10 +152,15 @@ class Brokers:
 
     def _demote(self, address: Address) -> None:
         self._addresses.sort(key=address.__eq__)
+        self._failed_at[address] = asyncio.get_running_loop().time()
 
     def _note_brokers(self, live: Collection[Address]) -> None:
         known = dict.fromkeys([*live, *self._bootstrap])
         self._addresses = [address for address in dict.fromkeys([*self._addresses, *known]) if address in known]
+        forgiven_before = asyncio.get_running_loop().time() - SUSPICION_SECONDS
+        for address, failed_at in list(self._failed_at.items()):
+            if address not in known or (address in live and failed_at < forgiven_before):
+                del self._failed_at[address]
         for address in self._shared_links.keys() - known.keys():
             if not self._shared_links[address].alive:
                 del self._shared_links[address]

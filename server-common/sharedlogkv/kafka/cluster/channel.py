@@ -40,6 +40,7 @@ class Channel(asyncio.Protocol):
 
     Attributes:
         latency: the time that answers take.
+        heard_at: the arrival of the last byte.
         paused_until: the end of the pause that a quota demands. Until then, silence is no fault (KIP-219).
         is_open: False after a fault, and after `abort`.
         closed: ends when the socket is released.
@@ -53,7 +54,7 @@ class Channel(asyncio.Protocol):
         self._requests: collections.deque[_Request] = collections.deque()
         self._correlation_id = 0
         self._received = bytearray()
-        self._heard_at = -math.inf
+        self.heard_at = -math.inf
         self._timer: asyncio.Handle | None = None  # one timer serves many requests
         self._closes_when_idle = False
         self._fault = f"lost {name}: the connection is closed"
@@ -121,7 +122,7 @@ class Channel(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         """Deliver each answer that is complete."""
-        self._heard_at = self._loop.time()
+        self.heard_at = self._loop.time()
         received = self._received
         received += data
         while self.is_open and len(received) >= _ANSWER_START.size:
@@ -153,7 +154,7 @@ class Channel(asyncio.Protocol):
 
     def _deliver(self, request: _Request, body: bytes) -> None:
         began = max(request.sent_at, self.paused_until) + request.extra_seconds
-        self.latency.note_answer(max(0.0, self._heard_at - began))
+        self.latency.note_answer(max(0.0, self.heard_at - began))
         if not request.answer.done():
             request.answer.set_result(body)
         if self._closes_when_idle and not self._requests:
@@ -164,7 +165,7 @@ class Channel(asyncio.Protocol):
         if not self._requests:
             return
         oldest = self._requests[0]
-        silent_since = max(oldest.sent_at, self._heard_at, self.paused_until)
+        silent_since = max(oldest.sent_at, self.heard_at, self.paused_until)
         left_seconds = silent_since + oldest.extra_seconds + self.timeout_seconds - self._loop.time()
         if left_seconds > 0.001:  # uvloop's timers count milliseconds
             self._timer = self._loop.call_later(min(left_seconds, SILENCE_SECONDS), self._check_silence)

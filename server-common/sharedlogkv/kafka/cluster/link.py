@@ -143,7 +143,7 @@ class Link:
         self._unreleased.add(connection)
         connection.channel.closed.add_done_callback(lambda _: self._unreleased.discard(connection))
         connection.channel.latency = self.latency
-        self.latency.note_answer(attempt.seconds.get(Step.FIRST_REQUEST, 0.0))
+        self.latency.seconds = max(self.latency.seconds, attempt.seconds.get(Step.FIRST_REQUEST, 0.0))
         for task in (*self._attempts, self._keeper):
             if task is not None and task is not asyncio.current_task():
                 task.cancel()

@@ -1,60 +1,54 @@
-"""The messages of claims that fail before they write."""
+"""Raising an epoch while the coordinator is lost or refuses, in virtual time."""
 
 import asyncio
 
 import pytest
 from confluent_kafka import KafkaError
 
-from sharedlogkv.kafka.cluster.address import Address
+from sharedlogkv.kafka.cluster.partition import Partition
 from sharedlogkv_replica.errors import LogRefused, LogUnavailable
 from sharedlogkv_replica.log.counters import LogCounters
+from sharedlogkv_replica.log.kafka.coordinator import Coordinator
 from sharedlogkv_replica.log.kafka.delivery import BatchDelivery
 from sharedlogkv_replica.log.kafka.partition_leader import PartitionLeader
-
-pytestmark = pytest.mark.asyncio
-
-ADDRESS = Address("broker", 9092)
+from tests.support.log.virtual_cluster import SECOND, VirtualCluster, now
+from tests.support.virtual_time import in_virtual_time
 
 
-class RefusingBroker:
-    """Answers the search for a coordinator with an error code."""
-
-    def __init__(self, code: int) -> None:
-        self._code = code
-
-    async def connect(self, _: Address) -> "RefusingBroker":
-        return self
-
-    async def find_coordinator(self, _: str) -> tuple[int, Address]:
-        return self._code, ADDRESS
-
-    def abort(self) -> "asyncio.Future[None]":
-        closed = asyncio.get_running_loop().create_future()
-        closed.set_result(None)
-        return closed
+async def raise_epoch(brokers):
+    delivery = BatchDelivery(PartitionLeader(Partition(brokers, "t")), counters=LogCounters())
+    await delivery.raise_epoch(Coordinator(brokers, "sharedlogkv-t"), now() + 20)
 
 
-async def raise_epoch(connect) -> None:
-    leader = PartitionLeader([ADDRESS], "t", connect=connect)
-    delivery = BatchDelivery(leader, broker_timeout_ms=1000, counters=LogCounters())
-    await delivery.raise_epoch("sharedlogkv-t", asyncio.get_running_loop().time() + 0.01)
+@pytest.mark.parametrize(
+    ("code", "error", "words"),
+    [
+        (KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, LogRefused, r"ACL Write on transactional id sharedlogkv-t$"),
+        (KafkaError.COORDINATOR_NOT_AVAILABLE, LogUnavailable, r"transaction\.state\.log\.replication\.factor"),
+    ],
+)
+@in_virtual_time
+async def test_an_error_names_its_usual_remedy(code, error, words):
+    cluster = VirtualCluster()
+    cluster.coordinator_code = code
+    with pytest.raises(error, match=words):
+        await raise_epoch(cluster.build_brokers())
 
 
-async def test_a_missing_right_is_named() -> None:
-    with pytest.raises(LogRefused, match=r"ACL Write on transactional id sharedlogkv-t$"):
-        await raise_epoch(RefusingBroker(KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED).connect)
+@in_virtual_time
+async def test_an_unsuitable_broker_is_not_blamed_on_the_coordinator_or_on_a_right():
+    brokers = VirtualCluster().build_brokers()
+    del (await brokers.shared_link(SECOND).connection()).versions[10]
+    with pytest.raises(LogRefused, match=r"^the broker second:9092 does not offer the request FindCoordinator"):
+        await raise_epoch(brokers)
 
 
-async def test_an_unsuitable_broker_is_not_blamed_on_the_coordinator_or_on_a_right() -> None:
-    async def connect(_: Address) -> None:
-        raise LogRefused("the broker is too old")
-
-    with pytest.raises(LogRefused, match=r"^the broker is too old$"):
-        await raise_epoch(connect)
-
-
-async def test_a_missing_coordinator_is_explained_by_the_setting_that_usually_causes_it() -> None:
-    with pytest.raises(
-        LogUnavailable, match=r"COORDINATOR_NOT_AVAILABLE.*transaction\.state\.log\.replication\.factor"
-    ):
-        await raise_epoch(RefusingBroker(KafkaError.COORDINATOR_NOT_AVAILABLE).connect)
+@pytest.mark.parametrize("is_frozen", [False, True], ids=["killed", "frozen"])
+@pytest.mark.parametrize("elected_at", [2, 9])
+@in_virtual_time
+async def test_the_successor_of_a_lost_coordinator_is_found_at_once(is_frozen, elected_at):
+    brokers = VirtualCluster(is_frozen=is_frozen, lost_at=1, elected_at=elected_at).build_brokers()
+    await raise_epoch(brokers)
+    await asyncio.sleep(1)
+    await raise_epoch(brokers)
+    assert 0 <= now() - elected_at <= 0.1

@@ -2,10 +2,11 @@
 
 import pytest
 
+from sharedlogkv.kafka.cluster import connection
 from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv_replica.kafka_check.checks import judge_versions
 from sharedlogkv_replica.kafka_check.results import ALL_MODES, LEADER, NO_MODE, WRITERS, Outcome
-from sharedlogkv_replica.log.kafka import aiokafka_parts, versions
+from sharedlogkv_replica.log.kafka import versions
 
 PRODUCE, FETCH, LIST_OFFSETS, METADATA, FIND_COORDINATOR, INIT_PRODUCER_ID = 0, 1, 2, 3, 10, 22
 CURRENT = {
@@ -18,9 +19,9 @@ CURRENT = {
 }
 
 
-@pytest.mark.parametrize("request_", [*versions.WRITER_REQUESTS[:2], *versions.CLAIM_REQUESTS], ids=str)
+@pytest.mark.parametrize("request_", [*versions.WRITER_REQUESTS[:1], *versions.CLAIM_REQUESTS], ids=str)
 def test_the_table_has_the_newest_version_that_aiokafka_sends(request_: versions.Request) -> None:
-    sent = getattr(aiokafka_parts, f"{request_.name}Request")
+    sent = getattr(connection, f"{request_.name}Request")
     assert (request_.key, request_.newest) == (sent.API_KEY, sent._CLASSES[-1].API_VERSION)
 
 
@@ -31,8 +32,7 @@ def test_the_table_has_the_newest_version_that_aiokafka_sends(request_: versions
         (PRODUCE, (0, 7), Outcome.WARNING, NO_MODE, "acknowledged writes are safe"),
         (PRODUCE, (0, 2), Outcome.FAILED, WRITERS, "0 to 2 of the request Produce, and a store needs one of the ver"),
         (PRODUCE, (8, 13), Outcome.FAILED, WRITERS, "the versions 8 to 13 of the request Produce"),
-        (METADATA, (0, 9), Outcome.FAILED, ALL_MODES, "versions 10 to 13 to read the topic's id"),
-        (METADATA, (7, 13), Outcome.FAILED, WRITERS, "versions 4 to 5 to find the partition's leader"),
+        (METADATA, (0, 9), Outcome.FAILED, ALL_MODES, "versions 10 to 12 to read the topic's id"),
         (INIT_PRODUCER_ID, None, Outcome.FAILED, WRITERS, "second:1 does not offer the request InitProducerId"),
         (FIND_COORDINATOR, (0, 0), Outcome.FAILED, LEADER, "version 0 of the request FindCoordinator"),
     ],
