@@ -141,6 +141,10 @@ integration: venv ## Run the tests of the replica's servers, its processes, and 
 	case "$${PYTEST_ADDOPTS-}" in *"not slow"*) ;; *) $(BIN)/python -m tests.support.s3_server ;; esac
 	$(WITH_BROKER) $(PYTEST) tests/integration -n $(INTEGRATION_WORKERS) --dist loadfile $(ARGS)
 
+.PHONY: newest-python
+newest-python: venv ## Run the tests of TLS, the clients and the command on the newest supported Python
+	$(BIN)/python -m tests.newest_python -n $(INTEGRATION_WORKERS) --dist loadfile $(ARGS)
+
 .PHONY: coverage
 coverage: venv ## Print the lines that the unit, property and integration tests run in their own processes
 	$(WITH_BROKER) $(PYTEST) tests/unit tests/property tests/integration $(PARALLEL) --cov $(ARGS)

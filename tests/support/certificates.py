@@ -122,12 +122,12 @@ def client_context(*authorities: Certificate, certificate: Certificate | None = 
     return context
 
 
-def mount_secret(folder: Path, entries: Mapping[str, str]) -> None:
+def mount_secret(folder: Path, entries: Mapping[str, str | bytes]) -> None:
     """Replace all files of `folder` at once, by swapping the symbolic link `..data` as the kubelet does."""
     folder.mkdir(exist_ok=True)
     version = Path(tempfile.mkdtemp(prefix="..", dir=folder))
     for name, text in entries.items():
-        (version / name).write_text(text)
+        (version / name).write_bytes(text.encode() if isinstance(text, str) else text)
         if not (folder / name).is_symlink():
             (folder / name).symlink_to(f"..data/{name}")
     (folder / "..data_tmp").symlink_to(version.name)

@@ -1,15 +1,21 @@
 """Reads the example for Strimzi."""
 
+from pathlib import Path
 from typing import Any, Final
 
 import yaml
 
+from sharedlogkv_operator.core.children.kafka_settings import FOLDER, build_environment, build_volumes
+from sharedlogkv_operator.core.model.kafka_spec import KafkaSpec
 from sharedlogkv_operator.core.model.resource import Spec, parse_resource
+from tests.support.certificates import mount_secret
 from tests.support.log.secured_kafka import Right
 from tests.support.operator.objects import build_resource_body
 from tools.project import REPOSITORY
 
 LOGINS: Final = ("tls", "scram")
+
+Secrets = dict[str, dict[str, bytes]]
 
 
 def read_example(name: str) -> list[dict[str, Any]]:
@@ -20,6 +26,16 @@ def read_example(name: str) -> list[dict[str, Any]]:
 def parse_spec(store: dict[str, Any]) -> Spec:
     """Return the spec of a store, with the CRD's defaults."""
     return parse_resource(build_resource_body(spec=store["spec"], metadata=store["metadata"])).spec
+
+
+def mount_login(kafka: KafkaSpec, secrets: Secrets, folder: Path) -> dict[str, str]:
+    """Fill or update the login's volume as the kubelet does. Return the variables of a replica."""
+    files = {}
+    for source in build_volumes(kafka)[0]["projected"]["sources"]:
+        entries, items = secrets[source["secret"]["name"]], source["secret"].get("items")
+        files |= {item["path"]: entries[item["key"]] for item in items} if items else entries
+    mount_secret(folder, files)
+    return {each["name"]: each["value"].replace(FOLDER, str(folder)) for each in build_environment(kafka)}
 
 
 def list_acls(user: dict[str, Any]) -> dict[Right, str]:

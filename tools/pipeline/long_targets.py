@@ -45,6 +45,7 @@ def list_long_stages(options: Options) -> list[LongStage]:
         ),
         LongStage("chaos-checks", chaos, options.testbed("checks", brokers=3, hosts=4).around(chaos_checks)),
         LongStage("chaos", chaos, suites.list_chaos_stages(options, suites.run_all_nemeses(()))),
+        LongStage("far-kafka", (*local, builds.KAFKA), [python("far Kafka", 800, "tests.far_kafka", "--seconds=600")]),
         LongStage("models", (builds.VENV,), [python("long models", 900, "tests.models", "long")]),
         LongStage("fuzz", (), [make("fuzz", 2000, *_HALF_AN_HOUR)]),
         LongStage("simulation", (), [make("simulate-replicas", 2100, *_HALF_AN_HOUR)]),

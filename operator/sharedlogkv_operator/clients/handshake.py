@@ -52,9 +52,9 @@ def try_handshake(key: bytes, host: str | None, chain: Certificates, trusted: Ce
     try:
         context = create_client_context(Content(CA_ENTRY, format_bundle(trusted)))
         context.check_hostname = host is not None
-        context.verify_flags |= _NO_CHECK_TIME
         if host:  # Many clients need the root CA, for example those in Python before 3.13.
             context.verify_flags &= ~ssl.VERIFY_X509_PARTIAL_CHAIN
+        context.verify_flags |= _NO_CHECK_TIME
         client = context.wrap_bio(to_client, to_server, server_hostname=host)
         server = _build_server(format_bundle(chain), key).wrap_bio(to_server, to_client, server_side=True)
         for side in (client, server) * _ROUND_TRIPS:

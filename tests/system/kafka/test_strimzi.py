@@ -12,20 +12,17 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 from cryptography.hazmat.primitives.serialization import pkcs12
 
 from sharedlogkv_operator.clients.kafka import ConfluentAdmin
-from sharedlogkv_operator.core.children.kafka_settings import FOLDER, build_environment, build_volumes
 from sharedlogkv_operator.core.model.kafka_login import StoreLogin, build_login
-from sharedlogkv_operator.core.model.kafka_spec import KafkaSpec
 from sharedlogkv_operator.metrics import Metrics
 from sharedlogkv_replica.config import parse_config
 from sharedlogkv_replica.core.records import Entry, Position
 from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location
-from sharedlogkv_replica.log.kafka.security import KafkaSecurity
 from tests.support.certificates import Certificate, create_authority, issue
 from tests.support.log.fenced_contract import claim
 from tests.support.log.kafka import KafkaSite
 from tests.support.log.secured_kafka import SecuredKafka, User
 from tests.support.log.site import read_to
-from tests.support.strimzi import LOGINS, list_acls, parse_spec, read_example
+from tests.support.strimzi import LOGINS, list_acls, mount_login, parse_spec, read_example
 
 pytestmark = [pytest.mark.asyncio, pytest.mark.secured]
 
@@ -53,15 +50,6 @@ def create_user(kafka: SecuredKafka, authority: Certificate, user: dict[str, Any
     return f"User:{name}", kafka.sasl, {"password": password.encode(), "sasl.jaas.config": jaas.encode()}
 
 
-def mount(kafka: KafkaSpec, entries: dict[str, Entries], folder: Path) -> KafkaSecurity:
-    """Act as the kubelet, and return the settings that a replica reads."""
-    for source in build_volumes(kafka)[0]["projected"]["sources"]:
-        for item in source["secret"]["items"]:
-            (folder / item["path"]).write_bytes(entries[source["secret"]["name"]][item["key"]])
-    variables = {each["name"]: each["value"].replace(FOLDER, str(folder)) for each in build_environment(kafka)}
-    return parse_config(["--log=memory:"], variables).kafka_security
-
-
 @pytest.mark.parametrize("login", LOGINS)
 async def test_the_operator_and_a_leader_work_with_strimzis_secrets(
     secured_kafka: SecuredKafka, site: KafkaSite, tmp_path: Path, login: str
@@ -72,11 +60,13 @@ async def test_the_operator_and_a_leader_work_with_strimzis_secrets(
     authority = Certificate(x509.load_pem_x509_certificate(ca.read_bytes()), key)
     principal, servers, of_user = create_user(secured_kafka, authority, user)
     cluster = user["metadata"]["labels"]["strimzi.io/cluster"]
+    # Strimzi is replacing its CA, and the brokers still use the former one.
+    cas = {"ca.crt": create_authority("cluster-ca v1").pem.encode(), "ca-2027-01-31T10-00-00Z.crt": ca.read_bytes()}
     entries = {
-        f"{cluster}-cluster-ca-cert": {"ca.crt": ca.read_bytes(), **build_pkcs12("ca", authority)},
+        f"{cluster}-cluster-ca-cert": {**cas, **build_pkcs12("ca", authority)},
         user["metadata"]["name"]: of_user,
     }
-    security = mount(kafka, entries, tmp_path)
+    security = parse_config(["--log=memory:"], mount_login(kafka, entries, tmp_path)).kafka_security
     secured_kafka.grant(User(principal, servers, security), site.topic, list_acls(user))
 
     objects = {

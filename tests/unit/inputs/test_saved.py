@@ -51,7 +51,7 @@ def test_joined_files_may_each_have_a_byte_order_mark():
         (parse_password, "s3cret".encode("utf-16-le"), "is not text"),
         (parse_token, b"Bearer s3cret", "must contain only the token"),
         (parse_certificates, b"", "is empty"),
-        (parse_certificates, CA.parsed.public_bytes(Encoding.DER), "has no certificate in the format PEM"),
+        (parse_certificates, CA.parsed.public_bytes(Encoding.DER)[:-1], "has no certificate in the format PEM"),
         (parse_certificates, CA.pem[:200].encode(), "is cut off"),
         (parse_certificates, (CA.pem[:200] + "\n" + CA.pem).encode(), "is cut off"),
         (parse_certificates, f"# CA {' '.join(CA.pem.split())}".encode(), "has no certificate, except in lines that"),

@@ -50,6 +50,11 @@ IDENTITIES = {
     "google": (google(PROVIDER), f"//iam.googleapis.com/{PROVIDER}", Google(PROVIDER, EMAIL)),
     "gke": (google(GKE), "p.svc.id.goog", Google(GKE, EMAIL)),
     "token": (bearer(serviceAccountToken={"audience": "kafka"}), "kafka", IdentityToken()),
+    "assertion without a client id": (
+        bearer(oauth={"tokenUrl": "https://login", "audience": "kafka", "clientAssertion": {"audience": "login"}}),
+        "login",
+        OAuthClient("https://login", None, IdentityToken(), audience="kafka"),
+    ),
     "assertion": (
         bearer(username="shop", oauth={"tokenUrl": "https://login", "clientAssertion": {"audience": "login"}}),
         "login",
@@ -64,6 +69,7 @@ WAYS = {
     "plain": {},
     "tls": TLS,
     "private": PRIVATE_CA,
+    "replaced": {"tls": {**PRIVATE_CA["tls"], "trustReplacedCAs": True}},
     "mutual": MUTUAL,
     "sasl": SASL,
     "oauth": OAUTH,

@@ -14,6 +14,7 @@ from sharedlogkv.kafka.cluster.channel import Channel
 from sharedlogkv.kafka.cluster.connection import BrokerConnection
 from sharedlogkv.kafka.cluster.credentials import Credentials
 from sharedlogkv.kafka.login import DEFAULT_CLIENT_ID, OAuthBearer, Password
+from sharedlogkv.kafka.trust import try_each_ca
 from sharedlogkv.network.sockets import name_for_tls, open_socket
 from sharedlogkv.network.steps import STEP_SECONDS, Attempt, Step
 
@@ -54,9 +55,18 @@ async def connect(
     attempt = attempt or Attempt(str(address))
     async with attempt.take(Step.CREDENTIALS):
         credentials = await read_credentials() if read_credentials else Credentials()
-    connection = BrokerConnection(address, Channel(str(address), client_id))
+
+    async def open_with(context: ssl.SSLContext | None) -> BrokerConnection:
+        connection = BrokerConnection(address, Channel(str(address), client_id))
+        try:
+            await _open_transport(connection, context, attempt)
+        except BaseException:
+            connection.abort()
+            raise
+        return connection
+
+    connection = await (try_each_ca(credentials.context, open_with) if credentials.context else open_with(None))
     try:
-        await _open_transport(connection, credentials.context, attempt)
         async with attempt.take(Step.FIRST_REQUEST):
             await connection.read_versions(wait_seconds=STEP_SECONDS)
         if sasl := credentials.login.sasl:
