@@ -1,4 +1,4 @@
-"""Administers topics through an asyncio wrapper around confluent-kafka's threaded AdminClient.
+"""Administers topics with `sharedlogkv.kafka.admin`, and raises the operator's own errors.
 
 No call blocks the event loop, and each call has a deadline. Errors quote Kafka's message, because users read them in
 the store's conditions.
@@ -6,55 +6,50 @@ the store's conditions.
 
 import asyncio
 import contextlib
-import logging
-import re
-import time
-from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import Future
-from enum import Enum
-from typing import Any, Final, Protocol, TypeVar
+import ssl
+from collections.abc import AsyncIterator, Mapping, Sequence
+from typing import Final, Protocol
 
-from confluent_kafka import KafkaError, KafkaException, Node, TopicCollection, TopicPartition
-from confluent_kafka.admin import (
-    AdminClient,
-    AlterConfigOpType,
-    ConfigEntry,
-    ConfigResource,
-    NewTopic,
-    OffsetSpec,
-    ResourceType,
-    TopicDescription,
-)
+from confluent_kafka import KafkaError
 
-from sharedlogkv.kafka.librdkafka import LOGIN_FAILURE, build_properties
+from sharedlogkv.inputs.addresses import parse_brokers
+from sharedlogkv.inputs.files import UnusableFile
+from sharedlogkv.kafka.admin.client import Admin, list_acls
+from sharedlogkv.kafka.admin.errors import AdminError, ConnectionRejected, NoCredentials, RequestFailed
+from sharedlogkv.kafka.admin.queries import Boundary
+from sharedlogkv.kafka.cluster.address import Address
+from sharedlogkv.kafka.cluster.credentials import Credentials
+from sharedlogkv.kafka.cluster.metadata import Metadata
+from sharedlogkv.kafka.cluster.partition import Partition
 from sharedlogkv.kafka.login import OAuthBearer
 from sharedlogkv.kafka.topic_creation import REFUSAL_CODES, select_topic_defaults
+from sharedlogkv.kafka.trust import load_context
 from sharedlogkv_operator.clients.access_tokens import AccessTokens
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.errors import KafkaRefused, KafkaSettingsRefused, KafkaTimeout, KafkaUnavailable
+from sharedlogkv_operator.core.errors import (
+    KafkaRefused,
+    KafkaSettingsRefused,
+    KafkaTimeout,
+    KafkaUnavailable,
+    OperatorError,
+    TokenUnavailable,
+)
 from sharedlogkv_operator.core.model.kafka_login import NO_LOGIN, StoreLogin, describe_missing_acls
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.topic.topic import NO_TOPIC_ID, CreateTopic, ObservedTopic
 from sharedlogkv_operator.metrics import Metrics
 
-T = TypeVar("T")
-
 REQUEST_SECONDS: Final = 5.0
-GRACE_SECONDS: Final = 1.0
-"""Added to the client's own timeout, so that the client's more precise error normally comes first."""
+"""The silence of the brokers after which a request fails. The time that a slow connection needs is added."""
 
 OFFSET_SECONDS: Final = 2.0
 """Only the leader of a partition knows its offsets. A pass does not wait long for a leader that has failed."""
 
+TOKEN_WAITS: Final = 3
+"""A token service may need the time of this many requests. After a failure, it holds up a pass only for one."""
+
 POLL_SECONDS: Final = 0.05
 
-TOKEN_SECONDS: Final = 86400
-"""The lifetime of an access token that librdkafka is told. It need not renew tokens: each token gets a new client."""
-
-URL_ALPHABET: Final = str.maketrans("+/", "-_")
-"""Converts librdkafka's topic ids to the URL-safe base64 that Kafka's tools print."""
-
-DENIED: Final = frozenset({KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError.CLUSTER_AUTHORIZATION_FAILED})
 REQUIRED_ACLS: Final[Mapping[str, str]] = {
     "describe_topics": "Describe",
     "describe_configs": "DescribeConfigs",
@@ -141,7 +136,15 @@ class ConfluentAdmin:
         self._metrics = metrics
         self._login = login.login
         self._request_seconds = request_seconds
-        self._client: AdminClient | None = None
+        self._admin = Admin(
+            [Address(broker.host, broker.port) for broker in parse_brokers(bootstrap_servers)],
+            read_credentials=self._supply_credentials,
+            client_id=constants.FIELD_MANAGER,
+            timeout_seconds=request_seconds,
+        )
+        self._is_counted = False  # in the gauge of open clients
+        self._context: ssl.SSLContext | None = None
+        self._token_waits = TOKEN_WAITS
         self._tokens: AccessTokens | None = None
         if isinstance(sasl := self._login.sasl, OAuthBearer):
             self._tokens = AccessTokens(
@@ -150,74 +153,53 @@ class ConfluentAdmin:
                 bootstrap_servers=bootstrap_servers,
                 request_seconds=request_seconds,
             )
-        self._token: str | None = None  # the access token of `_client`
-        self._pending_requests = 0
-        self._opening = asyncio.Lock()
-        self._connection_errors = _ConnectionErrors()
 
     async def describe_topic(self, name: str) -> ObservedTopic | None:
         """See `KafkaAdmin`."""
-        description: TopicDescription | None = None
+        description: Metadata | None = None
         with contextlib.suppress(_TopicUnknown):
-            description = await self._call(
-                "describe_topics",
-                lambda client: client.describe_topics(
-                    TopicCollection([name]), request_timeout=self._request_seconds, include_authorized_operations=True
-                )[name],
-                topic=name,
-            )
+            async with self._request("describe_topics", name):
+                description = await self._admin.describe_topic(name)
         # Also check DescribeConfigs when the topic is missing. Without that ACL we could create a topic and not
         # recognize it afterwards.
         try:
-            config = await self._describe_config(ConfigResource(ResourceType.TOPIC, name))
+            async with self._request("describe_configs", name):
+                config = await self._admin.describe_config(name)
         except _TopicUnknown:
             return None
         if description is None:  # the topic was created between the two requests
             return None
-        topic_id = str(description.topic_id).translate(URL_ALPHABET)
-        if topic_id == NO_TOPIC_ID:
+        if description.topic_id == NO_TOPIC_ID:
             raise KafkaRefused(
                 f"{self._bootstrap_servers} has no topic ids, so a store could not notice that topic {name} was "
                 "replaced. Use Apache Kafka, or a service that has topic ids (KIP-516).",
                 reason=Reason.KAFKA_UNSUPPORTED,
             )
         return ObservedTopic(
-            id=topic_id,
+            id=description.topic_id,
             partitions=len(description.partitions),
-            replication_factor=next((len(each.replicas) for each in description.partitions if each.id == 0), 0),
-            config=config,
-            acls=_acl_names(description.authorized_operations),
+            replication_factor=len(description.partitions[0].replicas) if 0 in description.partitions else 0,
+            config={key: value or "" for key, value in config.items()},
+            acls=list_acls(description) or None,
         )
 
     async def read_first_offset(self, name: str) -> int | None:
         """See `KafkaAdmin`."""
-        return await self._read_offset(name, OffsetSpec.earliest())
+        return await self._read_offset(name, Boundary.BEGINNING)
 
     async def read_end_offset(self, name: str) -> int | None:
         """See `KafkaAdmin`."""
-        return await self._read_offset(name, OffsetSpec.latest())
+        return await self._read_offset(name, Boundary.HIGH_WATERMARK)
 
-    async def _read_offset(self, name: str, which: OffsetSpec) -> int | None:
-        partition, topics = TopicPartition(name, 0), TopicCollection([name])
-        request = {partition: which}
-        try:
-            # Unless the client knows the leader, `list_offsets` of librdkafka 2.16 looks for it in two threads at once.
-            # Metadata that arrives at that moment, for any store, crashes the process.
-            topic: TopicDescription = await self._call(
-                "find_leader",
-                lambda client: client.describe_topics(topics, request_timeout=OFFSET_SECONDS)[name],
-                topic=name,
-            )
-            if not any(each.id == 0 and getattr(each.leader, "host", None) for each in topic.partitions):
-                return None  # a missing or dead leader has no host
-            answer = await self._call(
-                "list_offsets",
-                lambda client: client.list_offsets(request, request_timeout=OFFSET_SECONDS)[partition],
-                topic=name,
-            )
-        except (KafkaRefused, KafkaUnavailable):
-            return None
-        return int(answer.offset) if answer.offset >= 0 else None
+    async def _read_offset(self, name: str, boundary: Boundary) -> int | None:
+        partition = Partition(self._admin.brokers, name)
+        with contextlib.suppress(KafkaRefused, KafkaUnavailable):
+            async with self._request("find_leader", name):
+                await self._admin.refresh(partition, timeout_seconds=OFFSET_SECONDS)
+            if partition.leader is not None:
+                async with self._request("list_offsets", name):
+                    return await self._admin.find_offset(partition, boundary, timeout_seconds=OFFSET_SECONDS)
+        return None
 
     async def count_brokers(self) -> int:
         """See `KafkaAdmin`."""
@@ -225,24 +207,15 @@ class ConfluentAdmin:
 
     async def describe_topic_defaults(self) -> Mapping[str, str]:
         """See `KafkaAdmin`."""
-        # This needs DescribeConfigs on the cluster, which is optional. Managed services may not answer it at all.
-        for node in (await self._list_brokers())[:1]:
-            with contextlib.suppress(KafkaRefused, KafkaUnavailable):
-                broker = ConfigResource(ResourceType.BROKER, str(node.id))
-                return select_topic_defaults(await self._describe_config(broker))
-        return {}
+        brokers = await self._list_brokers()
+        async with self._request("describe_configs"):
+            return select_topic_defaults(await self._admin.describe_broker_config(brokers))
 
     async def create_topic(self, wanted: CreateTopic) -> bool:
         """See `KafkaAdmin`."""
-        topic = NewTopic(
-            wanted.name, num_partitions=1, replication_factor=wanted.replication_factor, config=dict(wanted.config)
-        )
         try:
-            await self._call(
-                "create_topics",
-                lambda client: client.create_topics([topic], request_timeout=self._request_seconds)[wanted.name],
-                topic=wanted.name,
-            )
+            async with self._request("create_topics", wanted.name):
+                await self._admin.create_topic(wanted.name, wanted.replication_factor, wanted.config)
         except _TopicExists:
             return False
         # Other brokers learn of the topic a moment later. The topic is created even if this wait fails.
@@ -254,188 +227,121 @@ class ConfluentAdmin:
 
     async def alter_topic(self, name: str, settings: Mapping[str, str]) -> None:
         """See `KafkaAdmin`."""
-        entries = [
-            ConfigEntry(key, value, incremental_operation=AlterConfigOpType.SET) for key, value in settings.items()
-        ]
-        resource = ConfigResource(ResourceType.TOPIC, name, incremental_configs=entries)
-        await self._call(
-            "alter_configs",
-            lambda client: client.incremental_alter_configs([resource], request_timeout=self._request_seconds)[
-                resource
-            ],
-            topic=name,
-        )
+        async with self._request("alter_configs", name):
+            await self._admin.alter_topic(name, settings)
 
     async def delete_topic(self, name: str) -> None:
         """See `KafkaAdmin`."""
-        try:
-            await self._call(
-                "delete_topics",
-                lambda client: client.delete_topics([name], request_timeout=self._request_seconds)[name],
-                topic=name,
-            )
-        except _TopicUnknown:
-            return
+        async with self._request("delete_topics", name):
+            await self._admin.delete_topic(name)
 
     async def close(self) -> None:
-        """Closes the client. Pending requests fail."""
-        async with self._opening:
-            await self._drop_client()
+        """Closes the client. Pending queries fail."""
+        if self._is_counted:
+            self._is_counted = False
+            self._metrics.kafka_clients.dec()
+        await self._admin.close()
 
     def build_acl_error(self, acls: Sequence[str], topic: str) -> KafkaRefused:
         """See `KafkaAdmin`."""
         advice = describe_missing_acls(self._login, acls, topic=topic, servers=self._bootstrap_servers)
         return KafkaRefused(advice, reason=Reason.KAFKA_ACCESS_DENIED)
 
-    async def _list_brokers(self) -> list[Node]:
-        cluster = await self._call(
-            "describe_cluster", lambda client: client.describe_cluster(request_timeout=self._request_seconds)
-        )
-        return list(cluster.nodes)
+    async def _list_brokers(self) -> Mapping[int, Address]:
+        async with self._request("describe_cluster"):
+            return await self._admin.list_brokers()
 
-    async def _describe_config(self, resource: ConfigResource) -> dict[str, str]:
-        entries: Mapping[str, ConfigEntry] = await self._call(
-            "describe_configs",
-            lambda client: client.describe_configs([resource], request_timeout=self._request_seconds)[resource],
-            topic=resource.name,
-        )
-        return {key: entry.value or "" for key, entry in entries.items()}
-
-    async def _call(self, operation: str, start: Callable[[AdminClient], "Future[T]"], *, topic: str = "") -> T:
-        """Sends one request and returns the response. `topic` is used in error messages.
+    @contextlib.asynccontextmanager
+    async def _request(self, operation: str, topic: str = "") -> AsyncIterator[None]:
+        """Counts one request, and translates its errors. `topic` is used in error messages.
 
         Raises:
             KafkaTimeout: the request timed out.
             KafkaUnavailable: the broker reported a transient error.
             KafkaRefused: the client or the broker rejected the request.
         """
-        client = await self._open()
+        await self._read_credentials()  # This renews a token, and a slow token service is no timeout of the cluster.
+        if not self._is_counted:
+            self._is_counted = True
+            self._metrics.kafka_clients.inc()
         self._metrics.kafka_requests.labels(operation).inc()
-        self._pending_requests += 1
         try:
-            async with asyncio.timeout(self._request_seconds + GRACE_SECONDS):
-                # The client's futures cannot be cancelled. After a cancelled wait they run to their own timeout.
-                answer = await asyncio.wrap_future(start(client))
-        except TimeoutError as error:
-            self._drain_log()
-            failure: Exception = KafkaTimeout(self._describe_timeout())
-            self._metrics.kafka_failures.labels(operation).inc()
-            raise failure from error
-        except KafkaException as error:
-            self._drain_log()
+            yield
+        except AdminError as error:
             failure = self._translate(error, operation, topic)
             if not isinstance(failure, _TopicUnknown | _TopicExists):
                 self._metrics.kafka_failures.labels(operation).inc()
             raise failure from error
-        finally:
-            self._pending_requests -= 1
-        self._drain_log()
-        self._connection_errors.clear()
-        return answer
 
-    async def _open(self) -> AdminClient:
-        async with self._opening:
-            if self._tokens is not None and (token := await self._tokens.get()) != self._token:
-                while self._pending_requests:  # noqa: ASYNC110 -- rare, and each request has a deadline
-                    await asyncio.sleep(POLL_SECONDS)
-                self._token = token
-                await self._drop_client()
-            if self._client is None:
-                try:
-                    self._client = await asyncio.to_thread(self._build_client)
-                except KafkaException as error:  # only an invalid certificate or key can cause this
-                    text = f"the Kafka client can't use what the Secrets hold: {error.args[0].str()}"
-                    raise KafkaRefused(text, reason=Reason.SECRET_INVALID) from error
-                self._metrics.kafka_clients.inc()
-            return self._client
+    async def _read_credentials(self) -> Credentials:
+        if self._login.tls is not None and self._context is None:
+            try:
+                self._context = await asyncio.to_thread(load_context, self._login.tls)
+            except UnusableFile as error:
+                raise _build_secret_error(error) from error
+        return Credentials(self._login, self._context, await self._get_token(self._tokens) if self._tokens else "")
 
-    async def _drop_client(self) -> None:
-        """Destroys the client in a worker thread, because librdkafka blocks while it joins its threads.
+    async def _get_token(self, tokens: AccessTokens) -> str:
+        waits = self._token_waits
+        while True:
+            try:
+                token = await tokens.get()
+            except TokenUnavailable:
+                if (waits := waits - 1) == 0:
+                    self._token_waits = 1
+                    raise
+            else:
+                self._token_waits = TOKEN_WAITS
+                return token
 
-        The garbage collector must not do this: if it runs in a thread of the client, librdkafka aborts the process.
-        """
-        client, self._client = self._client, None
-        if client is not None:
-            self._metrics.kafka_clients.dec()
-            await asyncio.to_thread(client.__exit__, None, None, None)
+    async def _supply_credentials(self) -> Credentials:
+        try:
+            return await self._read_credentials()
+        except OperatorError as error:
+            raise _CredentialsFailed(error) from None
 
-    def _drain_log(self) -> None:
-        if self._client is not None:
-            self._client.poll(0)
+    def _translate(self, error: AdminError, operation: str, topic: str) -> OperatorError:
+        servers = self._bootstrap_servers
+        match error, error.__cause__:
+            case RequestFailed() as answer, _:
+                return self._translate_answer(answer, operation, topic)
+            case ConnectionRejected(), _:
+                return KafkaRefused(f"{servers} refuses the connection: {error}", reason=Reason.KAFKA_LOGIN_FAILED)
+            case NoCredentials(), _CredentialsFailed(failure=failure):
+                return failure
+            case NoCredentials(), TimeoutError():
+                return TokenUnavailable(str(error))
+            case NoCredentials(), _:
+                return _build_secret_error(error)
+            case _:
+                return KafkaTimeout(f"no answer from {servers} within {self._request_seconds:g} s: {error}")
 
-    def _build_client(self) -> AdminClient:
-        token = self._token or ""
-        login: dict[str, Any] = build_properties(self._login, lambda: (token, time.time() + TOKEN_SECONDS))
-        return AdminClient(
-            {
-                "bootstrap.servers": self._bootstrap_servers,
-                "client.id": constants.FIELD_MANAGER,
-                "socket.connection.setup.timeout.ms": int(self._request_seconds * 1000),
-                "allow.auto.create.topics": False,  # An admin client is a producer, which has this on by default.
-                "reconnect.backoff.ms": 250,
-                "reconnect.backoff.max.ms": 2000,
-                **login,
-            },
-            logger=self._connection_errors.logger,
-        )
-
-    def _translate(self, exception: KafkaException, operation: str, topic: str) -> Exception:
-        error: KafkaError = exception.args[0]
-        code = error.code()
-        if code == KafkaError.UNKNOWN_TOPIC_OR_PART:
-            return _TopicUnknown(error.str())
-        if code == KafkaError.TOPIC_ALREADY_EXISTS:
-            return _TopicExists(error.str())
-        message = f"{self._bootstrap_servers} says {error.name()}: {error.str()}"
-        if code in DENIED and operation in REQUIRED_ACLS:
-            advice = describe_missing_acls(
-                self._login, [REQUIRED_ACLS[operation]], topic=topic, servers=self._bootstrap_servers
-            )
+    def _translate_answer(self, error: RequestFailed, operation: str, topic: str) -> OperatorError:
+        if error.is_missing:
+            return _TopicUnknown(error.detail)
+        if error.code == KafkaError.TOPIC_ALREADY_EXISTS:
+            return _TopicExists(error.detail)
+        message = f"{self._bootstrap_servers} says {error}"
+        if error.is_denied and operation in REQUIRED_ACLS:
+            advice = self.build_acl_error([REQUIRED_ACLS[operation]], topic)
             return KafkaRefused(f"{message} {advice}", reason=Reason.KAFKA_ACCESS_DENIED)
-        if code < 0 and LOGIN_FAILURE.search(self._connection_errors.last):
-            message = f"{self._bootstrap_servers} refuses the connection: {self._connection_errors.last}"
-            return KafkaRefused(message, reason=Reason.KAFKA_LOGIN_FAILED)
-        if code in REFUSAL_CODES:
+        if error.code in REFUSAL_CODES:
             return KafkaSettingsRefused(message)
-        if code == KafkaError._INVALID_ARG or (code > 0 and code not in TRANSIENT_ERRORS):
+        if error.code == KafkaError._INVALID_ARG or (error.code > 0 and error.code not in TRANSIENT_ERRORS):
             return KafkaRefused(message)
-        if code in (KafkaError._TIMED_OUT, KafkaError._TRANSPORT, KafkaError._ALL_BROKERS_DOWN):
-            return KafkaTimeout(self._describe_timeout())
         return KafkaUnavailable(message)
 
-    def _describe_timeout(self) -> str:
-        text = f"no answer from {self._bootstrap_servers} within {self._request_seconds:g} s"
-        return f"{text}: {self._connection_errors.last}" if self._connection_errors.last else text
+
+def _build_secret_error(error: Exception) -> KafkaRefused:
+    return KafkaRefused(f"the Kafka client can't use what the Secrets hold: {error}", reason=Reason.SECRET_INVALID)
 
 
-class _ConnectionErrors(logging.Handler):
-    """Keeps the last connection error that the client logged, which explains more than a request's timeout.
+class _CredentialsFailed(OSError):
+    """Carries the operator's error through the admin client, which expects an `OSError`."""
 
-    The client delivers its log during `poll`, in the calling thread.
-    """
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.last = ""
-        # A private logger outside the hierarchy: its messages go into errors, not into the operator's log.
-        self.logger = logging.Logger("librdkafka", logging.INFO)  # noqa: LOG001 -- a named one would be shared
-        self.logger.addHandler(self)
-
-    def clear(self) -> None:
-        self.last = ""
-
-    def emit(self, record: logging.LogRecord) -> None:
-        kind, _, rest = record.getMessage().partition(" ")
-        if kind == "FAIL":
-            text = rest.rpartition("]: ")[2]
-            self.last = re.sub(r" \(after \d+ms in state \w+\)|, \d+ identical error\(s\) suppressed", "", text)
-
-
-def _acl_names(operations: Sequence[Enum] | None) -> frozenset[str] | None:
-    """Returns the operations as Kafka's tools spell them (`DescribeConfigs`), or None if the broker sent none."""
-    if not operations:
-        return None
-    return frozenset(operation.name.title().replace("_", "") for operation in operations)
+    def __init__(self, failure: OperatorError) -> None:
+        super().__init__(str(failure))
+        self.failure = failure
 
 
 class _TopicUnknown(KafkaRefused):

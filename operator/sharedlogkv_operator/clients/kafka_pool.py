@@ -7,7 +7,7 @@ A timeout opens a circuit breaker: the cluster is left alone for `PAUSE_SECONDS`
 others fail fast. A login that never worked blocks only itself. For example, plain text on a TLS port also times out,
 and that mistake must not affect the other stores of the cluster.
 
-A client costs memory and threads, and each store may have its own login. So the number of idle clients is limited, and
+A client costs memory and sockets, and each store may have its own login. So the number of idle clients is limited, and
 the least recently used client is closed first.
 """
 
@@ -31,7 +31,7 @@ from sharedlogkv_operator.core.errors import (
 from sharedlogkv_operator.core.model.kafka_login import NO_LOGIN, StoreLogin
 from sharedlogkv_operator.core.model.resource import Resource
 
-CLIENTS_LIMIT: Final = 32  # unused ones; each needs 0.4 MiB and four threads
+CLIENTS_LIMIT: Final = 32  # unused ones
 IDLE_SECONDS: Final = 120.0
 PAUSE_SECONDS: Final = 3.0
 BORROW_SECONDS: Final = 40.0
@@ -42,7 +42,7 @@ class ClosableAdmin(KafkaAdmin, Protocol):
     """A `KafkaAdmin` that can be closed."""
 
     async def close(self) -> None:
-        """Closes the client. Pending requests fail."""
+        """Closes the client. Pending queries fail."""
         ...
 
 

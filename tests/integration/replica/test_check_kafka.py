@@ -121,20 +121,6 @@ async def test_a_refused_creation_is_reported_in_the_brokers_words(kafka_cluster
 
 
 @pytest.mark.asyncio
-async def test_a_connection_that_times_out_is_tried_again(
-    kafka_cluster: KafkaCluster, topic: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    connect = checks.connect
-
-    async def time_out_once(*_: object, **__: object) -> None:
-        monkeypatch.setattr(checks, "connect", connect)
-        raise ConnectionError("no answer in time") from TimeoutError()
-
-    monkeypatch.setattr(checks, "connect", time_out_once)
-    assert list_failures(await run_checks(build_target(kafka_cluster.bootstrap_servers, topic))) == {}
-
-
-@pytest.mark.asyncio
 async def test_without_a_broker_no_write_mode_works(topic: str) -> None:
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))

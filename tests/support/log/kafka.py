@@ -12,7 +12,6 @@ from confluent_kafka import (
     OFFSET_BEGINNING,
     Consumer,
     ElectionType,
-    IsolationLevel,
     KafkaError,
     KafkaException,
     Producer,
@@ -26,7 +25,6 @@ from confluent_kafka.admin import (
     ConfigResource,
     NewPartitions,
     NewTopic,
-    OffsetSpec,
     ResourceType,
 )
 
@@ -247,14 +245,12 @@ class KafkaCluster:
 
     def stable_end(self, topic: str) -> int:
         """Return the last stable offset: consumers that read only committed records can read everything below it."""
-        partition = TopicPartition(topic, 0)
-        committed = IsolationLevel.READ_COMMITTED
-        # `list_offsets` asks the cached leader and does not retry. So use a new client. It must know the leader
-        # beforehand, or librdkafka may crash (see `topic_queries.py`).
-        admin = AdminClient(self._properties)
-        self._answer(admin.describe_topics(TopicCollection([topic]))[topic])
-        listed = admin.list_offsets({partition: OffsetSpec.latest()}, isolation_level=committed)
-        return int(self._answer(listed[partition]).offset)
+        # The admin client's request for offsets can crash the process (see `sharedlogkv.kafka.admin`).
+        consumer = Consumer({**self._properties, "group.id": "test", "isolation.level": "read_committed"})
+        try:
+            return consumer.get_watermark_offsets(TopicPartition(topic, 0), timeout=ANSWER_SECONDS)[1]
+        finally:
+            consumer.close()
 
     @staticmethod
     def _send(producer: Producer, topic: str, entries: Sequence[Entry], partition: int = 0) -> None:

@@ -22,6 +22,7 @@ from botocore.credentials import Credentials
 
 from sharedlogkv.kafka import aws_iam
 from sharedlogkv.kafka.cluster.connection import BrokerConnection
+from sharedlogkv.kafka.cluster.handshake import SESSION_RATIO, connect
 from sharedlogkv_operator.clients.kafka import ConfluentAdmin
 from sharedlogkv_operator.core.errors import KafkaRefused
 from sharedlogkv_operator.core.model.kafka_login import StoreLogin, build_login
@@ -31,7 +32,6 @@ from sharedlogkv_operator.metrics import Metrics
 from sharedlogkv_replica.errors import LogUnavailable
 from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location
 from sharedlogkv_replica.log.kafka.security import KafkaSecurity, TokenEndpoint
-from tests.support.log.broker_connection import wait_for_connection
 from tests.support.log.kafka import KafkaCluster
 from tests.support.log.login_broker import AWS_REGION, AwsKey, Listener
 from tests.support.log.login_site import DEADLINE_SECONDS, LONG_LIFETIME_SECONDS, LoginSite, Program, login_site
@@ -161,8 +161,7 @@ async def log_in(site: LoginSite, listener: Listener, token: str) -> BrokerConne
     (address,) = parse_location(f"kafka://{site.broker.servers(listener)}/any").bootstrap
     file = site.write("token", site.note_secret(token))
     security = KafkaSecurity(True, site.broker.ca_file, sasl_mechanism="OAUTHBEARER", token_file=file)
-    options = await security.connection_options()
-    return await wait_for_connection(address, timeout_seconds=DEADLINE_SECONDS, options=options)
+    return await connect(address, read_credentials=security.read_credentials)
 
 
 def check_kafka(site: LoginSite, *, is_wrong: bool) -> Mapping[str, tuple[int, str]]:
@@ -289,9 +288,9 @@ def test_no_request_fails_while_tokens_expire(site: LoginSite, replicas: list[Re
 @pytest.mark.asyncio
 async def test_a_writer_gives_up_its_connection_before_the_session_ends(site: LoginSite, pace: Pace) -> None:
     connection = await log_in(site, Listener.OAUTH, sign_token(lifetime_seconds=99))
-    remaining_seconds = connection._connection.usable_until - time.monotonic()
+    remaining_seconds = connection.usable_until - asyncio.get_running_loop().time()
     await connection.abort()
-    assert remaining_seconds <= 0.8 * min(100, pace.session_seconds)
+    assert remaining_seconds <= SESSION_RATIO * min(100, pace.session_seconds)
 
 
 def test_the_stores_recover_from_a_restart_of_the_broker(site: LoginSite, replicas: list[Replica]) -> None:

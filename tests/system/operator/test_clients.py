@@ -146,7 +146,7 @@ async def test_a_hanging_broker_times_out_without_blocking_the_event_loop() -> N
 @pytest.mark.exclusive
 async def test_an_unresolvable_broker_name_is_reported() -> None:
     admin = ConfluentAdmin("kafka.invalid:9092", metrics=Metrics(), request_seconds=1)
-    with pytest.raises(KafkaTimeout, match="Failed to resolve"):
+    with pytest.raises(KafkaTimeout, match="the DNS look-up"):
         await admin.count_brokers()
     await admin.close()
 
@@ -177,6 +177,8 @@ async def test_a_closed_client_leaves_no_thread_behind(environment: Environment)
     before = kafka_threads()
     admin = ConfluentAdmin(environment.kafka, metrics=Metrics())
     assert await admin.count_brokers() >= 1
+    assert not kafka_threads() - before, "a query needs no thread"
+    await admin.delete_topic("missing")
     assert kafka_threads() - before
     await admin.close()
     assert not kafka_threads() - before

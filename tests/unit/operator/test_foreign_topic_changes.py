@@ -1,17 +1,11 @@
 """Other programs change a bound topic, and other brokers than Apache Kafka describe it differently."""
 
-from concurrent.futures import Future
 from dataclasses import replace
-from types import SimpleNamespace
 
 import pytest
-from confluent_kafka import Uuid
 
-from sharedlogkv_operator.clients import kafka
-from sharedlogkv_operator.core.errors import KafkaRefused
 from sharedlogkv_operator.core.model.conditions import ConditionStatus
 from sharedlogkv_operator.core.topic.topic import NO_TOPIC_ID, decide_topic
-from sharedlogkv_operator.metrics import Metrics
 from tests.support.operator.objects import build_resource, build_topic
 from tests.support.operator.world import settled
 
@@ -89,33 +83,6 @@ async def test_changes_of_the_spec_do_not_count_as_reverted_settings():
         await world.reconcile()
     assert world.kafka.topics["demo.store"].config["segment.ms"] == "40000"
     assert world.condition("TopicReady").reason == "TopicBound"
-
-
-class ClientWithoutTopicIds:
-    """An admin client whose broker has no topic ids."""
-
-    def __init__(self, *_, **__):
-        self.poll = lambda _: None
-
-    def describe_topics(self, topics, **_):
-        return {topics.topic_names[0]: answer(SimpleNamespace(topic_id=Uuid(0, 0)))}
-
-    def describe_configs(self, resources, **_):
-        return {resources[0]: answer({})}
-
-
-def answer(value):
-    future = Future()
-    future.set_result(value)
-    return future
-
-
-@pytest.mark.asyncio
-async def test_a_broker_without_topic_ids_is_refused(monkeypatch):
-    monkeypatch.setattr(kafka, "AdminClient", ClientWithoutTopicIds)
-    with pytest.raises(KafkaRefused, match="has no topic ids") as refusal:
-        await kafka.ConfluentAdmin("old:9092", metrics=Metrics()).describe_topic("demo.store")
-    assert refusal.value.reason.value == "KafkaUnsupported"
 
 
 def test_a_store_that_was_bound_without_topic_ids_is_told_to_take_its_topic_over():

@@ -145,6 +145,8 @@ def _translate(error: KafkaError, client: _Client) -> AdminError:
     causes = [each.str() for each in client.errors if each.code() != KafkaError._ALL_BROKERS_DOWN]
     text = causes[-1] if causes else error.str()
     text = re.sub(r" \(after \d+ms in state [^)]*(\(s\) suppressed)?\)", "", text)  # a condition's text must be stable
+    if "certificate verify failed" in text:  # although our own connection has accepted it
+        text += "; changes of topics need the brokers' CA, not only their own certificates"
     return ConnectionRejected(text) if LOGIN_FAILURE.search(text) else NoAnswer(text)
 
 

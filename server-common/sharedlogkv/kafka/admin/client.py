@@ -108,8 +108,7 @@ class Admin:
             try:
                 offset = await self._ask_leader(partition, leader, boundary)
             except ConnectionError:
-                if partition.leader == leader:
-                    partition.forget_leader()
+                partition.forget_leader(leader.address)
                 raise
             if offset < 0 or partition.leader not in (leader, None):
                 raise ConnectionError(f"the leader of {partition.topic} has changed, and tells no offset yet")

@@ -15,7 +15,10 @@ from sharedlogkv.kafka.cluster.connection import BrokerConnection
 from sharedlogkv.kafka.cluster.handshake import LoginRefused
 from sharedlogkv.kafka.cluster.link import Connect
 from sharedlogkv.kafka.librdkafka import LOGIN_FAILURE
-from sharedlogkv.network.steps import STEP_SECONDS, Attempt, Step, StepFailed
+from sharedlogkv.network.steps import Attempt, Step, StepFailed
+
+EXTENSION_SECONDS: Final = 20.0
+"""Two queries in a row must end before a replica counts as hung. A slower connection serves the next query."""
 
 _SLOW_STEPS: Final = (Step.DNS, Step.LOGIN)
 
@@ -65,13 +68,13 @@ class ConnectionProgress:
 
     @asynccontextmanager
     async def timeout(self, seconds: float) -> AsyncIterator[None]:
-        """Raise `TimeoutError` after `seconds` without progress. Progress adds `STEP_SECONDS` at most."""
+        """Raise `TimeoutError` after `seconds` without progress. Progress adds `EXTENSION_SECONDS` at most."""
         loop = asyncio.get_running_loop()
         began = loop.time()
 
         def check() -> None:
             nonlocal timer
-            deadline = began + seconds + min(self._count_seconds(began, loop.time()), STEP_SECONDS)
+            deadline = began + seconds + min(self._count_seconds(began, loop.time()), EXTENSION_SECONDS)
             if deadline > loop.time() + 0.01:
                 timer = loop.call_at(deadline, check)
             else:

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from sharedlogkv.kafka.cluster.credentials import Credentials
 from sharedlogkv.kafka.login import Login, Password, Tls
 from sharedlogkv_replica.log.kafka.security import PLAINTEXT, KafkaSecurity, TokenEndpoint
 from tests.support.certificates import create_authority, issue
@@ -63,7 +64,7 @@ async def test_the_credentials_are_the_same_for_every_saved_form(tmp_path: Path,
     files[3].write_bytes(SAVED_FORMS.get(form, str.encode)(" secret "))
     security = KafkaSecurity(True, *files[:3], "PLAIN", "alice", files[3])
     assert security.read() == Login(Tls(ca.pem, client.pem, client.key_pem), Password("PLAIN", "alice", " secret "))
-    assert len((await security.connection_options())["ssl_context"].get_ca_certs()) == 1
+    assert len((await security.read_credentials()).context.get_ca_certs()) == 1
 
 
 def test_a_changed_file_is_noticed_and_an_unreadable_file_counts_as_unchanged(tmp_path: Path) -> None:
@@ -81,9 +82,9 @@ def test_a_changed_file_is_noticed_and_an_unreadable_file_counts_as_unchanged(tm
 
 
 @pytest.mark.asyncio
-async def test_a_plain_connection_needs_no_properties_and_no_options() -> None:
+async def test_a_plain_connection_needs_no_properties_and_no_credentials() -> None:
     assert PLAINTEXT.client_properties(PLAINTEXT.read()) == {}
-    assert await PLAINTEXT.connection_options() == {}
+    assert await PLAINTEXT.read_credentials() == Credentials()
 
 
 @pytest.mark.asyncio
@@ -92,4 +93,4 @@ async def test_a_key_with_a_passphrase_is_an_error_and_does_not_ask_on_the_termi
     key = "-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----\n"
     encrypted.write_text(issue(None).pem + key)
     with pytest.raises(OSError, match=f"{encrypted} has a private key with a passphrase"):
-        await KafkaSecurity(tls=True, certificate_file=encrypted, key_file=encrypted).connection_options()
+        await KafkaSecurity(tls=True, certificate_file=encrypted, key_file=encrypted).read_credentials()

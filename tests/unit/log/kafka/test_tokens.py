@@ -104,6 +104,9 @@ def test_a_login_that_cannot_work_is_refused_at_the_start(flags: str, words: str
         ("boot-abc.c1.kafka-serverless.ap-southeast-2.amazonaws.com:9098", "ap-southeast-2"),
         ("B-1-PUBLIC.shop.abc.c3.KAFKA.us-gov-west-1.amazonaws.com:9198", "us-gov-west-1"),
         ("b-1.shop.abc.c2.kafka.cn-north-1.amazonaws.com.cn:9098", "cn-north-1"),
+        ("b-1.shop.abc.c2.kafka.eusc-de-east-1.amazonaws.eu.:9098", "eusc-de-east-1"),
+        ("b-1.shop.abc.c2.kafka.us-isob-east-1.sc2s.sgov.gov:9098", "us-isob-east-1"),
+        ("b-1.shop.abc.c2.kafka.cn-north-1.api.amazonwebservices.com.cn:9098", "cn-north-1"),
         ("kafka.eu-west-1.example:9098", None),
     ],
 )
@@ -152,8 +155,8 @@ async def test_both_libraries_get_the_token_of_a_file_with_the_extensions(form: 
     (file := tmp_path / "token").write_bytes(SAVED_FORMS[form]("opaque"))
     security = parse_security(f"token-file={file}", "sasl-extensions=logicalCluster=lkc-1, identityPoolId=a,b")
     extensions = {"logicalCluster": "lkc-1", "identityPoolId": "a,b"}
-    provider = (await security.connection_options())["sasl_oauth_token_provider"]
-    assert (await provider.token(), provider.extensions()) == ("opaque", extensions)
+    credentials = await security.read_credentials()
+    assert (credentials.token, dict(credentials.login.sasl.extensions)) == ("opaque", extensions)
     token, _, _, given = security.client_properties(security.read())["oauth_cb"]("")
     assert (token, given) == ("opaque", extensions)
 
