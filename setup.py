@@ -155,6 +155,7 @@ COMPILED = (
     #
     "log/kafka/decode",
     "log/kafka/encode",
+    "log/kafka/split",
     #
     "peers/client_connection",
     "peers/forwarded_writes",
@@ -176,6 +177,7 @@ COMPILED = (
     "replication/commit/in_doubt",
     "replication/commit/in_flight",
     "replication/commit/pending_write",
+    "replication/commit/upload_rate",
     "replication/commit/write_queue",
     "replication/commit/write_room",
     "replication/follow/held_batches",

@@ -3,7 +3,7 @@
     python -m tests.bench.bare_consumer BOOTSTRAP TOPIC RECORDS
 
 Prints the seconds from the creation of the consumer to the last record. A replica times its replay in the same way, and
-its client has the same settings.
+also verifies checksums.
 """
 
 import sys
@@ -12,7 +12,17 @@ import time
 from confluent_kafka import Consumer, TopicPartition
 
 from sharedlogkv_replica.core.records import START
-from sharedlogkv_replica.log.kafka.reader import BATCH_RECORDS, PROPERTIES
+from sharedlogkv_replica.log.kafka.reader import BATCH_RECORDS
+
+PROPERTIES = {
+    "group.id": "sharedlogkv",  # librdkafka requires one
+    "enable.auto.commit": False,
+    "enable.auto.offset.store": False,
+    "isolation.level": "read_committed",
+    "check.crcs": True,
+    "queued.max.messages.kbytes": 2_000,
+    "fetch.queue.backoff.ms": 5,  # With the default of 1 s, it stalls whenever its queue was full.
+}
 
 
 def main() -> int:

@@ -10,14 +10,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from sharedlogkv_replica.core.health.overload import MAX_SHED_SHARE, is_urgent, share_to_shed
-from sharedlogkv_replica.log.kafka.reader import BATCH_RECORDS, HANDED_OVER_BATCHES
+from sharedlogkv_replica.log.kafka.reader import BATCH_RECORDS, TURN_BATCHES
 from sharedlogkv_replica.replication.follow.follower import URGENT_BATCHES
 from sharedlogkv_replica.replication.follow.load_shedding import CHECK_SECONDS
 
 RECORD_SECONDS = 5e-6
 REFUSAL_SECONDS = 10e-6
 LIMIT_SECONDS = 10.0
-RECORDS_OF_URGENT_TURN = BATCH_RECORDS * min(URGENT_BATCHES, HANDED_OVER_BATCHES)
+RECORDS_OF_URGENT_TURN = BATCH_RECORDS * min(URGENT_BATCHES, TURN_BATCHES)
 """The reader hands over so many batches before it needs the loop again."""
 
 

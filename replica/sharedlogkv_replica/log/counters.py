@@ -55,8 +55,8 @@ class LogCounters:
         undecodable_records: records that were skipped because they could not be decoded.
         deleted_unread_offsets: offsets that were skipped because their records were deleted before they were read.
         quota_throttled_reads: answers to the reader in which the broker has named a pause, because of a quota.
-        read_errors: errors that the reader's client reported and recovered from.
-        read_outages: periods in which the reader could reach no broker. Each period counts once, when it starts.
+        read_errors: faults after which the reader has tried again.
+        read_outages: periods in which the reader could not fetch. Each period counts once, when it starts.
         queries: questions about the log's id, offsets or settings.
         query_failures: queries that failed.
     """

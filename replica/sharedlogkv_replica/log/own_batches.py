@@ -16,7 +16,7 @@ batches. The announcement is withdrawn, and the reader wakes, as soon as the log
 No rule of the replica depends on these signs. Without one, a record is read `REST_SECONDS` later at most.
 """
 
-import threading
+import asyncio
 from typing import Final
 
 from sharedlogkv_replica.core.records import START, Position
@@ -29,7 +29,7 @@ it has read them."""
 
 
 class OwnBatches:
-    """The batches that this replica has announced as the leader. The reader's thread calls `rest` and reads `end`.
+    """The batches that this replica has announced as the leader.
 
     Attributes:
         end: position after the last announced batch; `START` if there is no announcement.
@@ -38,7 +38,7 @@ class OwnBatches:
     def __init__(self) -> None:
         self.end = START
         self._rest_position: int | None = None  # of the reader, while it rests
-        self._wake = threading.Event()
+        self._wake = asyncio.Event()
 
     def announce(self, end: Position) -> None:
         """Announce the expected end of the next batch. The map must have applied all earlier records."""
@@ -53,10 +53,15 @@ class OwnBatches:
             self.end = START
             self._wake.set()
 
-    def rest(self, position: Position) -> None:
-        """Block the reader at `position` for up to `REST_SECONDS`, if it has nothing else to read than own batches."""
-        self._wake.clear()  # before the check, so that no change after the check is missed
+    async def rest(self, position: Position) -> None:
+        """Hold the reader at `position` for up to `REST_SECONDS`, if it has nothing else to read than own batches."""
+        if self.end == START or not 0 <= self.end - position < UNREAD_LIMIT_RECORDS:
+            return
+        self._wake.clear()
         self._rest_position = position
-        if 0 <= self.end - position < UNREAD_LIMIT_RECORDS:
-            self._wake.wait(REST_SECONDS)
-        self._rest_position = None
+        timer = asyncio.get_running_loop().call_later(REST_SECONDS, self._wake.set)
+        try:
+            await self._wake.wait()
+        finally:
+            timer.cancel()
+            self._rest_position = None

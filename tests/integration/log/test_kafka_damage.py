@@ -1,4 +1,4 @@
-"""A byte that was damaged on its way from the broker, with the real client and its mock broker."""
+"""A byte that was damaged on its way from the broker, with librdkafka's mock broker."""
 
 import asyncio
 from contextlib import aclosing
@@ -7,9 +7,7 @@ import pytest
 from confluent_kafka import Producer
 
 from sharedlogkv_replica.core.records import START
-from sharedlogkv_replica.log.counters import LogCounters
-from sharedlogkv_replica.log.kafka.reader import KafkaReader
-from sharedlogkv_replica.log.kafka.security import PLAINTEXT
+from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location
 from tests.support.tcp_proxy import tcp_proxy
 
 HOST = "127.0.0.1"
@@ -25,19 +23,19 @@ async def test_a_byte_that_is_damaged_on_its_way_loses_no_record() -> None:
     for key in keys:
         producer.produce(TOPIC, key=key, value=b"value-of-" + key, partition=0)
     producer.flush(10)
-    counters = LogCounters()
     async with tcp_proxy() as proxy:
         port = await proxy.port_to(HOST, broker.port)
         proxy.replace_port(HOST, broker.port, port)
         proxy.damage(b"value-of-key-3")
-        reader = KafkaReader(f"{HOST}:{port}", TOPIC, start=START, counters=counters, security=PLAINTEXT)
+        log = KafkaLog(parse_location(f"kafka://{HOST}:{port}/{TOPIC}"))
         read: list[bytes | None] = []
-        async with asyncio.timeout(30), aclosing(reader.batches()) as batches:
+        async with asyncio.timeout(30), aclosing(log.read(START)) as batches:
             async for batch in batches:
                 read += [key for _, key, _, _ in batch.records]
                 if batch.position == RECORDS:
                     break
+        await log.close()
     assert proxy.damaged_answers == 1
     assert read == keys
-    assert counters.undecodable_records == 0
-    assert counters.read_errors > 0
+    assert log.counters.undecodable_records == 0
+    assert log.counters.read_errors > 0

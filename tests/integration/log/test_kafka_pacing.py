@@ -6,7 +6,6 @@ import pytest
 
 from sharedlogkv_replica.core.records import START, Entry, Position
 from sharedlogkv_replica.log import own_batches
-from sharedlogkv_replica.log.kafka import fetch_pacer, reader
 from tests.support.background import in_background
 from tests.support.eventually import eventually
 from tests.support.log.fenced_contract import claim
@@ -16,13 +15,11 @@ from tests.support.log.site import DEADLINE_SECONDS, opened
 
 @pytest.mark.asyncio
 async def test_a_resting_reader_wakes_for_a_foreign_record(site: KafkaSite, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(fetch_pacer, "CHANGE_AFTER_READS", 3)
     monkeypatch.setattr(own_batches, "REST_SECONDS", 10 * DEADLINE_SECONDS)
-    monkeypatch.setattr(reader, "MISSED_CHECKS_LIMIT", 10_000)
     log = await opened(site)
     writer = log.fenced_writer()
     end = (await claim(writer)).offset + 1
-    log.own_batches.announce(Position(end))  # so the claim counts as own, however late the reader's thread checks it
+    log.own_batches.announce(Position(end))  # so the claim counts as own, and the reader rests after it
     offsets: list[int] = []
 
     async def read() -> None:
@@ -39,9 +36,6 @@ async def test_a_resting_reader_wakes_for_a_foreign_record(site: KafkaSite, monk
     async with in_background(read):
         try:
             await eventually(lambda: len(offsets) == end, timeout_seconds=DEADLINE_SECONDS)
-            for _ in range(3):  # the claim and two batches change the consumer, and the third batch ends in a rest
-                await append_own()
-                await eventually(lambda: len(offsets) == end, timeout_seconds=DEADLINE_SECONDS)
             read_before_rest = len(offsets)
             for _ in range(20):
                 await append_own()

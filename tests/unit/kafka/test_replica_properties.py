@@ -35,11 +35,3 @@ def test_an_unusable_file_is_a_fault_of_the_configuration(file: Path) -> None:
 def test_the_file_excludes_the_variables_that_it_replaces(file: Path) -> None:
     with pytest.raises(ConfigError, match="has the whole login to Kafka; remove --kafka-ca-file"):
         parse_config([f"--log={LOG}", f"--kafka-client-properties-file={file}"], {"SLKV_REPLICA_KAFKA_CA_FILE": "ca"})
-
-
-def test_only_a_usable_change_of_the_login_replaces_a_client(file: Path) -> None:
-    security = KafkaSecurity(properties_file=file)
-    former = security.read()
-    for text, has_changed in ((TEXT.format("first") + "retries=1", False), ("", False), (TEXT.format("second"), True)):
-        file.write_text(text)
-        assert security.has_changed_since(former) == has_changed

@@ -23,8 +23,8 @@ def _long_rest(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @asynccontextmanager
 async def resting(batches: OwnBatches, position: int) -> AsyncIterator["asyncio.Task[None]"]:
-    """Let a thread rest at `position`. The rest must end by the end of the block."""
-    rest = asyncio.create_task(asyncio.to_thread(batches.rest, Position(position)))
+    """Let a task rest at `position`. The rest must end by the end of the block."""
+    rest = asyncio.create_task(batches.rest(Position(position)))
     yield rest
     await asyncio.wait_for(rest, DEADLINE_SECONDS)
 

@@ -1,126 +1,154 @@
-"""Decodes a sequence of librdkafka's messages: records, and errors in place of records."""
+"""Decodes the verified batches of a fetch, a few records at a time. Only one batch is decompressed at once."""
 
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
-from typing import Final, TypeAlias, cast
+import struct
+import sys
+from collections.abc import Iterator
+from typing import Any, Final, final
 
-from confluent_kafka import KafkaError, Message
+from aiokafka.record.default_records import DefaultRecordBatch
 
 from sharedlogkv_replica.core.records import Batch, LogRecord, Offset, OriginList, Position
-from sharedlogkv_replica.errors import LogRefused, LogTruncated, ReplicaError
 from sharedlogkv_replica.log.base import REV_HEADER, TIME_HEADER, USER_HEADER
-from sharedlogkv_replica.log.kafka.errors import ABSENT, DENIED, GROUP_ERRORS, TRUNCATED, UNDECODABLE, missing_acl
+from sharedlogkv_replica.log.kafka.split import Split
+from sharedlogkv_replica.log.kafka.unpack import CODEC_MASK, FLAGS_AT, FORMAT_AT, MALFORMED, unpack
 
-_Headers: TypeAlias = list[tuple[str, bytes | None]] | None
-"""Headers of a consumed record. The library's type is wider, and makes the compiled decoder slower."""
+BATCH_BYTES: Final = 1 << 20
+"""A result of `take` ends with the record that reaches this size."""
 
+SMALL_BATCH_BYTES: Final = 1 << 20
+"""`take` decompresses batches up to this size."""
+
+_UNPACK_COST_RECORDS: Final = 20  # Opening a compressed batch takes as long as decoding this many records.
 _TIME_DIGITS: Final = 15
+_read_offsets: Final = struct.Struct(">q15xi").unpack_from  # the first offset, and the delta of the last
 
 
-@dataclass(frozen=True, slots=True)
-class Decoded:
-    """Result of decoding a sequence of messages.
+@final
+class Decoder:
+    """The records of one fetch.
+
+    A batch may be malformed although its checksum is right. Another fetch would bring the same bytes, so the rest of
+    such a batch is skipped at once.
 
     Attributes:
-        batch: the records, and the position after all messages.
-        undecodable: why the record at the batch's position can't be decoded; None if there is no such record.
-        errors: errors from which the client has recovered, for the log.
-        failure: the reason why reading can't continue after `batch`; None if it can.
-        last_leader_epoch: partition leader epoch of the last record; None if `batch` is empty or the epoch is unknown.
+        is_done: True once `take` has returned all records.
+        needs_unpacking: True if `unpack_large` must be called before the next `take`.
+        is_first_record_stamped: True if the broker has set the time of the first record; None before this record.
+        damage: the reason, if the last result of `take` ends with damage.
+        damage_start: the first skipped offset in this case.
     """
 
-    batch: Batch
-    undecodable: str | None = None
-    errors: Sequence[str] = ()
-    failure: ReplicaError | None = None
-    last_leader_epoch: int | None = None
+    def __init__(self, split: Split) -> None:
+        self.is_done = False
+        self.needs_unpacking = False
+        self.is_first_record_stamped: bool | None = None
+        self.damage = ""
+        self.damage_start = 0
+        self._split: Final = split
+        self._view: Final = memoryview(split.data)
+        self._position = split.start
+        self._index = 0  # in the bounds, of the next batch
+        self._records: Iterator[Any] | None = None  # the rest of the current batch
+        self._batch_start = 0
+        self._batch_end = 0
+        self._failure = ""  # of the current batch
+        self._timestamp_ms = 0
+        self._left_records = 0
+        self._left_bytes = 0
 
+    def take(self, most_records: int) -> Batch:
+        """Return the next records. There may be none although more follow."""
+        records: list[LogRecord] = []
+        collected = OriginList()
+        self._left_records, self._left_bytes, self._timestamp_ms = most_records, BATCH_BYTES, 0
+        opened_batches = 0
+        while self._left_records > 0 and self._left_bytes > 0 and not (self._failure or self.needs_unpacking):
+            if self._records is not None:
+                try:
+                    self._read(self._records, records, collected)
+                except MALFORMED as error:
+                    self._fail(error)
+            elif self._index == len(self._split.bounds):
+                self._position, self.is_done = self._split.end, True
+                break
+            elif opened_batches == most_records:
+                break
+            else:
+                opened_batches += 1
+                self._open_next()
+        is_damaged = self._failure != "" and self._position < self._batch_end
+        if is_damaged:
+            self.damage, self.damage_start = self._failure, max(self._position, self._batch_start)
+            self._position = self._batch_end
+        self._failure = ""
+        return Batch(records, Position(self._position), self._timestamp_ms, collected.origins, is_damaged)
 
-def count_bytes(records: Sequence[LogRecord]) -> int:
-    """Return the size of the keys, values and headers of `records`."""
-    size_bytes = 0
-    for _, key, value, rev in records:
-        size_bytes += (
-            (0 if key is None else len(key)) + (0 if value is None else len(value)) + (0 if rev is None else len(rev))
-        )
-    return size_bytes
+    def unpack_large(self) -> None:
+        """Decompress the current batch. This may take long, and releases the GIL."""
+        self.needs_unpacking = False
+        try:
+            self._records = unpack(self._slice_batch(), sys.maxsize)
+        except MALFORMED as error:
+            self._fail(error)
 
+    def _slice_batch(self) -> memoryview:
+        bounds = self._split.bounds
+        return self._view[bounds[self._index - 2] : bounds[self._index - 1]]
 
-def decode(messages: Sequence[Message], position: Position) -> Decoded:
-    """Return the records in `messages`, and the position after them. `position` is the one before them."""
-    has_errors = any(error is not None for error in map(Message.error, messages))
-    decoded = _decode_with_errors(messages, position) if has_errors else _decode_records(messages)
-    records = decoded.batch.records
-    # A new consumer starts after the last record, which may be below `position`. Only transaction markers and aborted
-    # records were in between. A record there shows that the log was truncated and written again.
-    if records and records[0][0] < position:
-        failure = LogTruncated(f"the log has lost a transaction marker, and has a record at offset {records[0][0]} now")
-        return Decoded(Batch([], position, 0), failure=failure)
-    return decoded
+    def _open_next(self) -> None:
+        data, at = self._split.data, self._split.bounds[self._index]
+        self._index += 2
+        offsets: tuple[int, int] = _read_offsets(data, at)
+        is_old = data[at + FORMAT_AT] < 2
+        self._batch_start = self._position if is_old else offsets[0]
+        self._batch_end = offsets[0] + 1 + (0 if is_old else offsets[1])
+        if not is_old and not data[at + FLAGS_AT] & CODEC_MASK:
+            self._records = iter(DefaultRecordBatch(self._slice_batch()))  # as `unpack`, which is not compiled
+            return
+        self._left_records -= _UNPACK_COST_RECORDS
+        try:
+            self._records = unpack(self._slice_batch(), SMALL_BATCH_BYTES)
+        except MALFORMED:
+            self.needs_unpacking = True
 
+    def _read(self, source: Iterator[Any], records: list[LogRecord], collected: OriginList) -> None:
+        """Add records of the current batch, until it ends or the result is full."""
+        start, end, left_bytes = self._split.start, self._batch_end, self._left_bytes
+        count, most = 0, self._left_records
+        while count < most and left_bytes > 0:
+            record = next(source, None)  # aiokafka allows no second `iter`, so `for` can't continue a batch.
+            if record is None:
+                self._records = None
+                break
+            count += 1
+            offset: int = record.offset
+            key: bytes | None = record.key
+            value: bytes | None = record.value
+            left_bytes -= (0 if key is None else len(key)) + (0 if value is None else len(value))
+            if not self._position <= offset < end:
+                if offset < start == self._position:
+                    continue
+                raise ValueError("its offsets are out of order")
+            if self.is_first_record_stamped is None:
+                self.is_first_record_stamped = record.timestamp_type == 1
+            self._timestamp_ms = record.timestamp or 0
+            rev: bytes | None = None
+            user, time_ms, has_rev = b"", 0, False
+            headers: list[tuple[str, bytes | None]] = record.headers
+            for name, text in headers:
+                if name == REV_HEADER and not has_rev:
+                    rev, has_rev = text, True
+                if text is None:
+                    continue
+                left_bytes -= len(text)
+                if name == USER_HEADER:
+                    user = text
+                elif name == TIME_HEADER and len(text) <= _TIME_DIGITS and text.isdigit():
+                    time_ms = int(text)
+            collected.add(user, time_ms, self._timestamp_ms)
+            records.append((Offset(offset), key, value, rev))
+            self._position = offset + 1
+        self._left_records, self._left_bytes = most - count, left_bytes
 
-def _decode_records(messages: Sequence[Message]) -> Decoded:
-    # With `map`, a replay does not look up five methods for each record.
-    collected = OriginList()
-    all_headers = cast("Iterator[_Headers]", map(Message.headers, messages))
-    timestamps: Iterator[tuple[int, int]] = map(Message.timestamp, messages)
-    revs = [_read_headers(headers, next(timestamps)[1], collected) for headers in all_headers]
-    columns = map(Message.offset, messages), map(Message.key, messages), map(Message.value, messages), revs
-    records = cast("list[LogRecord]", list(zip(*columns, strict=True)))  # only an error may have no offset
-    batch = Batch(records, Position(records[-1][0] + 1), messages[-1].timestamp()[1], collected.origins)
-    return Decoded(batch, last_leader_epoch=messages[-1].leader_epoch())
-
-
-def _read_headers(headers: _Headers, timestamp_ms: int, collected: OriginList) -> bytes | None:
-    """Add the origin of a record to `collected`. Return its first header `slkv-rev`; None if there is none."""
-    rev: bytes | None = None
-    user, time_ms, has_rev = b"", 0, False
-    if headers is not None:
-        for name, value in headers:
-            if name == REV_HEADER:
-                if not has_rev:
-                    rev, has_rev = value, True
-            elif value is None:
-                continue
-            elif name == USER_HEADER:
-                user = value
-            elif name == TIME_HEADER and len(value) <= _TIME_DIGITS and value.isdigit():
-                time_ms = int(value)
-    collected.add(user, time_ms, timestamp_ms)
-    return rev
-
-
-def _decode_with_errors(messages: Sequence[Message], position: Position) -> Decoded:
-    records: list[LogRecord] = []
-    collected = OriginList()
-    timestamp_ms = 0
-    leader_epoch: int | None = None
-    undecodable: str | None = None
-    errors: list[str] = []
-    failure: ReplicaError | None = None
-    for message in messages:
-        error, offset = message.error(), message.offset() or 0
-        if error is None:
-            timestamp_ms, leader_epoch = message.timestamp()[1], message.leader_epoch()
-            rev = _read_headers(cast("_Headers", message.headers()), timestamp_ms, collected)
-            records.append((Offset(offset), message.key(), message.value(), rev))
-            position = Position(offset + 1)
-            continue
-        code, text = error.code(), error.str()
-        if code == KafkaError._PARTITION_EOF:
-            position = Position(max(position, offset))
-        elif code in UNDECODABLE:
-            # The client reports this error with the offset of the batch's start, or with a garbled one, so use our own.
-            # It may have lost its place in the batch, so ignore the messages after the error.
-            undecodable = text
-            break
-        elif code in TRUNCATED:
-            failure = LogTruncated(f"the log does not have the position {position}: {text}")
-        elif code in ABSENT or code in DENIED:
-            right = f"; {missing_acl('Read', 'the topic')}" if code in DENIED else ""
-            failure = LogRefused(f"the log can't be read: {text}{right}")
-        elif code not in GROUP_ERRORS:
-            errors.append(text)
-    return Decoded(
-        Batch(records, position, timestamp_ms, collected.origins), undecodable, errors, failure, leader_epoch
-    )
+    def _fail(self, error: BaseException) -> None:
+        self._records, self._failure = None, f"a batch is malformed or too large: {error}"

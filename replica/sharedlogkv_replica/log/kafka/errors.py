@@ -128,29 +128,8 @@ LEADER_MOVED: Final = frozenset(
 )
 """After these errors, find the partition's leader again."""
 
-TRUNCATED: Final = frozenset(
-    {KafkaError._AUTO_OFFSET_RESET, KafkaError._LOG_TRUNCATION, KafkaError.OFFSET_OUT_OF_RANGE}
-)
-"""Errors for a reader if the log does not have its position."""
-
-ABSENT: Final = frozenset({KafkaError._UNKNOWN_TOPIC, KafkaError._UNKNOWN_PARTITION, KafkaError.UNKNOWN_TOPIC_OR_PART})
-"""Errors for a query about a topic that does not exist."""
-
 DENIED: Final = frozenset({KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError.CLUSTER_AUTHORIZATION_FAILED})
 """Errors for a client that lacks the rights."""
-
-GROUP_ERRORS: Final = frozenset({KafkaError.GROUP_AUTHORIZATION_FAILED})
-"""Errors about the consumer group, which the reader never joins."""
-
-UNDECODABLE: Final = frozenset(
-    {
-        KafkaError._BAD_COMPRESSION,
-        KafkaError._BAD_MSG,
-        KafkaError._NOT_IMPLEMENTED,
-        KafkaError.INVALID_MSG,
-    }
-)
-"""Errors that a reader gets in place of a record that can't be decoded."""
 
 
 def missing_acl(operation: str, resource: str) -> str:

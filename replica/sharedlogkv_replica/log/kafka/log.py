@@ -1,8 +1,8 @@
 """A shared log in partition 0 of a Kafka topic; implements `SharedLog`.
 
-It uses three clients, each for the task that it does best:
+Three parts share one client of the cluster:
 
-- librdkafka's consumer reads (`reader`).
+- Our own reader fetches (`reader`).
 - Our own writers append (`writer`, and `log/fenced_writer.py` for a leader).
 - The admin client queries the topic, and owns the connections (`topic_queries`).
 
@@ -87,11 +87,7 @@ class KafkaLocation:
     @property
     def bootstrap_servers(self) -> str:
         """The addresses in librdkafka's format."""
-        return _format_addresses(self.bootstrap)
-
-
-def _format_addresses(addresses: Sequence[Address]) -> str:
-    return ",".join(map(str, addresses))
+        return ",".join(map(str, self.bootstrap))
 
 
 def parse_location(url: str) -> KafkaLocation:
@@ -123,7 +119,7 @@ class KafkaLog(SharedLog):
         query_timeout_seconds: time for each query, without the time that a slow connection needs.
         security: how to connect.
         zone: see `KafkaReader`.
-        client_id: name of all three clients, for quotas and the brokers' logs.
+        client_id: name of the client, for quotas and the brokers' logs.
         declared_config: the values of settings that the broker does not report.
         writes: False if only the settings of a reader must be known.
     """
@@ -149,14 +145,12 @@ class KafkaLog(SharedLog):
         self._topic = location.topic
         self._security = security
         self._zone = zone
-        self._client_id = client_id
         self._declared_config = declared_config or {}
         self._writes = writes
         self._known: KnownConfig | None = None  # the settings at the last query
         self._notes: Sequence[str] = ()  # the last logged remarks on them
         self._clock_check = ClockCheck(self._recall_settings, self._is_stamped)
         self._last_end = Position(0)  # the last answer of the partition's leader
-        self._in_sync_brokers: Sequence[Address] = ()  # at the last check of the topic's id
         self._other_partitions: Sequence[int] = ()
         self._queries = TopicQueries(
             location.bootstrap_servers,
@@ -286,10 +280,6 @@ class KafkaLog(SharedLog):
             if is_topic_missing(error):
                 return None
             raise
-        in_sync = topic.partitions[PARTITION].in_sync if PARTITION in topic.partitions else ()
-        self._in_sync_brokers = [topic.brokers[each] for each in in_sync if each in topic.brokers]
-        if self._reader is not None:
-            self._reader.note_contact()
         return parse_topic_id(self._topic, topic.topic_id)
 
     def _explain_timeout(self) -> ReplicaError:
@@ -309,15 +299,11 @@ class KafkaLog(SharedLog):
 
     def _create_reader(self, start: Position, counters: LogCounters, own_batches: OwnBatches) -> KafkaReader:
         reader = KafkaReader(
-            self._location.bootstrap_servers,
-            self._topic,
+            self._partition,
             start=start,
             counters=counters,
-            security=self._security,
             zone=self._zone,
-            client_id=self._client_id,
             known_end=lambda: max(self._last_end, self._continuity.acknowledged_end),
-            in_sync_servers=lambda: _format_addresses(self._in_sync_brokers),
             own_batches=own_batches,
         )
         self._readers.add(reader)

@@ -57,12 +57,14 @@ class TokenEndpoint:
         scope: the scope to ask for.
         ca_file: PEM file of its CAs. None uses the authorities of the system.
         assertion_file: file of a client assertion, which replaces the client secret.
+        audience: the audience to ask for.
     """
 
     url: str
     scope: str | None = None
     ca_file: Path | None = None
     assertion_file: Path | None = None
+    audience: str | None = None
 
 
 @dataclass(frozen=True)
@@ -256,7 +258,7 @@ class KafkaSecurity:
         if endpoint := self.token_endpoint:
             credential = IdentityToken() if endpoint.assertion_file else ClientSecret(password)
             ca = _read_certificates(endpoint.ca_file)
-            origin = OAuthClient(endpoint.url, self.sasl_username, credential, endpoint.scope, ca)
+            origin = OAuthClient(endpoint.url, self.sasl_username, credential, endpoint.scope, ca, endpoint.audience)
         return OAuthBearer(origin, self.sasl_extensions)
 
     def _build_context(self, login: Login) -> ssl.SSLContext | None:
@@ -265,13 +267,6 @@ class KafkaSecurity:
             return None
         files = self.ca_file, self.certificate_file, self.key_file
         return load_context(tls, *(None if file is None else str(file) for file in files))
-
-    def has_changed_since(self, former: Login) -> bool:
-        """Return whether the files differ from `former`. A file that can't be used counts as unchanged."""
-        try:
-            return self.read() != former
-        except UnusableFile:
-            return False
 
     def client_properties(self, login: Login) -> Mapping[str, object]:
         """Return the configuration properties for a client of librdkafka. `tokens` must have got a token before.

@@ -24,7 +24,7 @@ PRODUCE: Final = Request("Produce", PRODUCE_KEY, OLDEST_VERSION, NEWEST_VERSION,
 
 READER_REQUESTS: Final = (
     Request("Metadata", 3, 10, 12, "to read the topic's id"),
-    Request("Fetch", 1, 4, 16, "to read committed records with their headers"),
+    Request("Fetch", 1, 4, 11, "to read committed records with their headers"),
     Request("ListOffsets", 2, 2, 5, "to find the end of the committed records"),
 )
 """Every replica sends these."""

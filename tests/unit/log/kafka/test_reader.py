@@ -1,358 +1,358 @@
-"""The reader with a client that fails, hangs, stalls, or delivers damaged records."""
+"""The Kafka reader through faults, losses and far networks, in virtual time."""
 
-import asyncio
 import logging
-import threading
-from collections.abc import Iterator, Mapping, Sequence, Set
-from contextlib import aclosing
-from pathlib import Path
-from typing import Never
+from asyncio import sleep
 
 import pytest
-from confluent_kafka import KafkaError, KafkaException, Message, TopicPartition
+from confluent_kafka import KafkaError
 
-from sharedlogkv.kafka.cluster.address import Address
-from sharedlogkv_replica.core.records import START, Position
-from sharedlogkv_replica.errors import LogRefused, LogUnavailable
-from sharedlogkv_replica.log.counters import LogCounters
-from sharedlogkv_replica.log.kafka import reader as kafka_reader
-from sharedlogkv_replica.log.kafka import stall_detector
-from sharedlogkv_replica.log.kafka.log import KafkaLocation, KafkaLog
-from sharedlogkv_replica.log.kafka.security import PLAINTEXT, KafkaSecurity
-from tests.support.eventually import eventually
-
-LOCATION = KafkaLocation([Address("127.0.0.1", 1)], "t")
-TIMEOUT_SECONDS = 15.0
-HANG_SECONDS = 2 * TIMEOUT_SECONDS  # a hang ends, so that a broken watchdog fails the test instead of blocking it
+from sharedlogkv.network.steps import Step
+from sharedlogkv_replica.errors import LogRefused, LogTruncated, LogUnavailable
+from sharedlogkv_replica.log.kafka.fetch_source import FALLEN_EPOCH_SECONDS
+from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location
+from sharedlogkv_replica.log.kafka.security import KafkaSecurity
+from sharedlogkv_replica.log.own_batches import OwnBatches
+from tests.support.log.fetched_cluster import NEAR_ID, FetchedCluster
+from tests.support.log.record_batches import seal
+from tests.support.virtual_time import in_virtual_time
 
 
-class FailingConsumer:
-    """A client with one call that fails. The other calls do nothing, and `poll` returns a refusal."""
-
-    fails = ""
-    close_fails = False
-
-    def __init__(self, _: Mapping[str, object], *, logger: object) -> None:
-        del logger
-        self._call("Consumer")
-
-    def assign(self, _: Sequence[TopicPartition]) -> None:
-        self._call("assign")
-
-    def poll(self, _: float) -> Message:
-        self._call("poll")
-        return Message(topic="t", partition=0, error=KafkaError(KafkaError.TOPIC_AUTHORIZATION_FAILED))
-
-    def consume(self, _count: int, _timeout: float) -> Sequence[Message]:
-        self._call("consume")
-        return []
-
-    def close(self) -> None:
-        if self.close_fails:
-            raise RuntimeError("close")
-
-    def _call(self, name: str) -> None:
-        if self.fails == name:
-            raise KafkaException(KafkaError(KafkaError._FAIL, name))
-
-
-async def read(log: KafkaLog) -> None:
-    async with aclosing(log.read(START)) as reading:
-        async for _ in reading:
-            pass
+def build_cluster(batches=3, records=3, value=b"v", **options):
+    cluster = FetchedCluster(**options)
+    for _ in range(batches):
+        cluster.append(records, value)
+    return cluster
 
 
 @pytest.mark.asyncio
-async def test_the_log_is_unavailable_if_the_client_cannot_be_created(tmp_path: Path) -> None:
+async def test_the_log_is_unavailable_if_the_credentials_are_unusable(tmp_path):
     ca = tmp_path / "ca.crt"
     ca.write_text("no certificate")
-    log = KafkaLog(LOCATION, security=KafkaSecurity(tls=True, ca_file=ca))
+    log = KafkaLog(parse_location("kafka://127.0.0.1:1/topic"), security=KafkaSecurity(tls=True, ca_file=ca))
     for _ in range(2):
         with pytest.raises(LogUnavailable, match=f"{ca} has no certificate"):
-            await read(log)
-
-
-@pytest.mark.parametrize("close_fails", [False, True])
-@pytest.mark.parametrize("fails", ["Consumer", "assign", "poll", "consume"])
-@pytest.mark.asyncio
-async def test_the_log_is_unavailable_if_any_call_of_the_client_fails(
-    monkeypatch: pytest.MonkeyPatch, fails: str, close_fails: bool
-) -> None:
-    monkeypatch.setattr(kafka_reader, "Consumer", FailingConsumer)
-    monkeypatch.setattr(FailingConsumer, "fails", fails)
-    monkeypatch.setattr(FailingConsumer, "close_fails", close_fails)
-    with pytest.raises(LogUnavailable, match=fails) as caught:
-        await read(KafkaLog(LOCATION))
-    assert isinstance(caught.value.__cause__, KafkaException)
-
-
-@pytest.mark.asyncio
-async def test_an_error_while_closing_the_client_is_logged_and_hides_no_other_error(
-    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
-) -> None:
-    monkeypatch.setattr(kafka_reader, "Consumer", FailingConsumer)
-    monkeypatch.setattr(FailingConsumer, "close_fails", True)
-    with caplog.at_level(logging.WARNING), pytest.raises(LogRefused):
-        await read(KafkaLog(LOCATION))
-    assert "a Kafka consumer could not be closed" in caplog.messages
-
-
-@pytest.mark.asyncio
-async def test_the_log_is_unavailable_if_its_thread_cannot_be_started(monkeypatch: pytest.MonkeyPatch) -> None:
-    def start(_: threading.Thread) -> Never:
-        raise RuntimeError("can't start new thread")
-
-    log = KafkaLog(LOCATION)
-    with monkeypatch.context() as patch:
-        patch.setattr(threading.Thread, "start", start)
-        for _ in range(2):
-            with pytest.raises(LogUnavailable, match="can't start new thread"):
-                await read(log)
+            await anext(log.read(0))
     await log.close()
 
 
-class DamagedConsumer:
-    """A client that reads the records 0 to 4.
-
-    Attributes:
-        damaged: for each client in order, the offsets of the records that it gets damaged. Further clients get the same
-            as the last one.
-        clients: number of clients so far. Each one needs `DAMAGE_RETRY_SECONDS`.
-    """
-
-    damaged: Sequence[Set[int]] = [set()]
-    clients = 0
-
-    def __init__(self, _: Mapping[str, object], *, logger: object) -> None:
-        del logger
-        self._damaged = self.damaged[min(self.clients, len(self.damaged) - 1)]
-        type(self).clients += 1
-        self._next = 0
-
-    @classmethod
-    def monotonic(cls) -> float:
-        """Replace `time.monotonic`."""
-        return cls.clients * kafka_reader.DAMAGE_RETRY_SECONDS
-
-    def assign(self, partitions: Sequence[TopicPartition]) -> None:
-        self._next = partitions[0].offset
-
-    def poll(self, seconds: float) -> Message | None:
-        offset, self._next = self._next, self._next + 1
-        if offset > 4:
-            threading.Event().wait(min(seconds, 0.01))
-            return None
-        error = KafkaError(KafkaError._BAD_MSG, "wrong checksum") if offset in self._damaged else None
-        return Message(
-            topic="t", partition=0, offset=offset, key=b"%d" % offset, timestamp=(2, 1), leader_epoch=1, error=error
-        )
-
-    def consume(self, _count: int, _timeout: float) -> Sequence[Message]:
-        return []
-
-    def close(self) -> None:
-        pass
+@in_virtual_time
+async def test_a_bug_makes_the_log_unavailable(caplog):
+    async with build_cluster().read(1, known_end=lambda: 1 // 0) as reading:
+        await sleep(1)
+    assert isinstance(reading.error, LogUnavailable)
+    assert caplog.messages == ["reading failed"]
 
 
-@pytest.mark.parametrize(
-    ("damaged", "keys"),
-    [
-        ([{2}, set()], b"01234"),
-        ([{0}, set()], b"01234"),
-        ([{2}, {3}, set()], b"01234"),
-        ([{2}], b"0134"),
-        ([{2, 3}], b"014"),
-    ],
-    ids=["once", "the first record", "two records, once each", "for good", "two records, for good"],
-)
-@pytest.mark.asyncio
-async def test_a_damaged_record_is_read_again_and_skipped_only_if_it_stays_damaged(
-    monkeypatch: pytest.MonkeyPatch, damaged: Sequence[Set[int]], keys: bytes
-) -> None:
-    monkeypatch.setattr(kafka_reader, "Consumer", DamagedConsumer)
-    monkeypatch.setattr(kafka_reader, "time", DamagedConsumer)
-    monkeypatch.setattr(kafka_reader, "DAMAGE_PAUSE_SECONDS", 0.01)
-    monkeypatch.setattr(DamagedConsumer, "damaged", damaged)
-    monkeypatch.setattr(DamagedConsumer, "clients", 0)
-    log = KafkaLog(LOCATION)
-    read_keys: list[bytes | None] = []
-    async with asyncio.timeout(TIMEOUT_SECONDS), aclosing(log.read(START)) as reading:
-        async for batch in reading:
-            read_keys += [key for _, key, _, _ in batch.records]
-            assert batch.ends_with_damage == (b"%d" % (batch.position - 1) not in keys)
-            if batch.position == 5:
-                break
-    assert b"".join(key or b"" for key in read_keys) == keys
-    assert log.counters.undecodable_records == 5 - len(keys)
-    assert DamagedConsumer.clients > 1
-    await log.close()
+@pytest.mark.parametrize(("start", "sizes"), [(0, [2000, 100]), (700, [500, 500, 400])])
+@in_virtual_time
+async def test_only_a_replay_has_large_batches(start, sizes):
+    async with build_cluster(3, 700).read(start) as reading:
+        await sleep(1)
+    assert [len(batch.records) for batch in reading.batches] == sizes
 
 
-def build_record(offset: int, *, leader_epoch: int) -> Message:
-    return Message(topic="t", partition=0, offset=offset, key=b"k", timestamp=(2, 1), leader_epoch=leader_epoch)
+@in_virtual_time
+async def test_one_fetch_waits_for_a_slow_caller():
+    cluster = build_cluster(9)
+    cluster.limit_bytes = 1
+    async with cluster.read(apply_seconds=100) as reading:
+        await sleep(99)
+        assert (reading.position, cluster.brokers[0].fetches, reading.counters.read_errors) == (3, 2, 0)
 
 
-def build_error(offset: int, code: int) -> Message:
-    return Message(topic="t", partition=0, offset=offset, error=KafkaError(code))
+@pytest.mark.parametrize(("waits", "most"), [(True, 4), (False, 101)])
+@in_virtual_time
+async def test_an_idle_reader_fetches_rarely(waits, most):
+    cluster = FetchedCluster()
+    cluster.waits = waits
+    async with cluster.read() as reading:
+        await sleep(2)
+    assert not reading.batches
+    assert 0 < cluster.brokers[0].fetches <= most
 
 
-class ScriptedConsumer:
-    """A consumer that delivers some messages, and then no more.
-
-    Attributes:
-        messages: the messages that were not delivered yet.
-        hanging_call: name of the call that blocks once all messages are delivered; empty if no call blocks.
-        released: ends the blocked call.
-        assignments: offset and leader epoch of each call of `assign`.
-    """
-
-    def __init__(self) -> None:
-        self.messages: list[Message] = []
-        self.hanging_call = ""
-        self.released = threading.Event()
-        self.assignments: list[tuple[int, int | None]] = []
-
-    def assign(self, partitions: Sequence[TopicPartition]) -> None:
-        self.assignments.append((partitions[0].offset, partitions[0].leader_epoch))
-
-    def poll(self, _seconds: float) -> Message | None:
-        if self.messages:
-            return self.messages.pop(0)
-        self.released.wait(HANG_SECONDS if self.hanging_call == "poll" else 0.001)
-        return None
-
-    def consume(self, count: int, _timeout: float) -> Sequence[Message]:
-        taken, self.messages = self.messages[:count], self.messages[count:]
-        return taken
-
-    def close(self) -> None:
-        if self.hanging_call == "close":
-            self.released.wait(HANG_SECONDS)
+@in_virtual_time
+async def test_a_leader_fetches_its_own_batches_together_and_a_foreign_one_at_once():
+    cluster, own = FetchedCluster(), OwnBatches()
+    async with cluster.read(own_batches=own) as reading:
+        for end in range(1, 101):
+            own.announce(end)
+            cluster.append()
+            await sleep(0.002)
+        assert cluster.brokers[0].fetches <= 5
+        cluster.append()
+        own.withdraw()
+        await sleep(0.003)
+    assert reading.offsets == list(range(101))
 
 
-@pytest.fixture
-def consumer(monkeypatch: pytest.MonkeyPatch) -> Iterator[ScriptedConsumer]:
-    """Return the consumer that the reader gets for each connection. Stalls and hangs are noticed sooner than usual."""
-    consumer = ScriptedConsumer()
-    monkeypatch.setattr(kafka_reader, "Consumer", lambda _properties, logger: consumer)
-    monkeypatch.setattr(kafka_reader, "POLL_SECONDS", 0.01)
-    monkeypatch.setattr(kafka_reader, "HANG_CHECK_SECONDS", 0.1)
-    monkeypatch.setattr(stall_detector, "FIRST_TIMEOUT_SECONDS", 0.01)
-    yield consumer
-    consumer.released.set()
+@in_virtual_time
+async def test_the_pause_of_a_quota_is_kept_and_is_no_fault(caplog):
+    cluster = build_cluster()
+    cluster.pause_ms = 20_000
+    async with cluster.read() as reading:
+        await sleep(19)
+        cluster.pause_ms = 0
+        await sleep(2)
+    assert (reading.position, reading.counters.quota_throttled_reads, reading.counters.read_errors) == (9, 1, 0)
+    assert not caplog.messages
 
 
-def build_reader(*, known_end: int) -> kafka_reader.KafkaReader:
-    """Return a reader that starts at offset 7. A `known_end` beyond the last message causes a stall."""
-    return kafka_reader.KafkaReader(
-        "", "t", start=Position(7), counters=LogCounters(), security=PLAINTEXT, known_end=lambda: Position(known_end)
+class TestDamage:
+    @pytest.mark.parametrize("at", [0, 8, 11, 16, 17, 24, 26, 70], ids="byte {}".format)
+    @pytest.mark.parametrize("index", [1, 2], ids=["middle", "last"])
+    @in_virtual_time
+    async def test_lasting_damage_costs_only_its_batch(self, index, at, caplog):
+        cluster = build_cluster()
+        data = bytearray(cluster.stored[index].data)
+        data[at] ^= 4
+        cluster.stored[index] = cluster.stored[index]._replace(data=bytes(data))
+        async with cluster.read() as reading:
+            await sleep(4.9)
+            assert reading.position == 3 * index
+            await sleep(1)
+        assert reading.offsets == [offset for offset in range(9) if offset // 3 != index]
+        assert (reading.position, reading.counters.undecodable_records) == (9, 3)
+        assert all(batch.ends_with_damage == (not batch.records) for batch in reading.batches)
+        assert set(caplog.messages) == {"a record can't be decoded and is left out"}
+
+    @in_virtual_time
+    async def test_passing_damage_is_read_again_over_new_connections(self):
+        cluster = build_cluster()
+        cluster.damage = lambda data: data.replace(b"v", b"w")
+        async with cluster.read() as reading:
+            await sleep(4)
+            cluster.damage = bytes
+            await sleep(1)
+        assert reading.offsets == list(range(9))
+        assert 1 < reading.counters.read_errors < len(cluster.connections)
+
+    @in_virtual_time
+    async def test_the_rest_of_a_malformed_batch_is_counted(self):
+        cluster = build_cluster()
+        cluster.stored[1] = cluster.stored[1]._replace(data=seal(cluster.stored[1].data[:-3]))
+        async with cluster.read() as reading:
+            await sleep(1)
+        assert (reading.offsets, reading.counters.undecodable_records) == ([0, 1, 2, 3, 4, 6, 7, 8], 1)
+
+    @pytest.mark.parametrize("sends_whole_batch", [True, False])
+    @in_virtual_time
+    async def test_a_batch_that_is_larger_than_a_fetch_is_no_damage(self, sends_whole_batch):
+        cluster = build_cluster(1, 3, bytes(1 << 19))
+        cluster.sends_whole_batch = sends_whole_batch
+        async with cluster.read() as reading:
+            await sleep(1)
+        assert (reading.offsets, reading.counters.read_errors) == ([0, 1, 2], 0)
+
+
+class TestLosses:
+    @pytest.mark.parametrize("beginning", [3, 4, 9])
+    @in_virtual_time
+    async def test_start_is_the_beginning_of_the_log(self, beginning):
+        cluster = build_cluster()
+        cluster.beginning = beginning
+        async with cluster.read() as reading:
+            await sleep(0.1)
+        assert (reading.offsets, reading.position) == (list(range(beginning, 9)), 9)
+
+    @pytest.mark.parametrize(("start", "reason"), [(2, "it begins at offset 3"), (10, "it ends at offset 9")])
+    @pytest.mark.parametrize("zone", ["", "a"])
+    @in_virtual_time
+    async def test_a_position_outside_the_log_is_a_loss(self, start, reason, zone):
+        cluster = build_cluster()
+        cluster.beginning = 3
+        async with cluster.read(start, zone=zone) as reading:
+            await sleep(1)
+        assert isinstance(reading.error, LogTruncated)
+        assert reason in str(reading.error)
+
+    @pytest.mark.parametrize("zone", ["", "a"])
+    @pytest.mark.parametrize("end", [6, 9], ids=["records", "marker"])
+    @in_virtual_time
+    async def test_a_new_leader_that_has_overwritten_the_last_batch_is_noticed(self, zone, end):
+        cluster = build_cluster()
+        cluster.end_transaction(1, commits=True)
+        async with cluster.read(zone=zone) as reading:
+            await sleep(1)
+            cluster.elect(1, end=end)
+            cluster.append(9)
+            await sleep(1)
+        assert isinstance(reading.error, LogTruncated)
+        assert reading.position == 10
+
+    @pytest.mark.parametrize(("start", "is_lost"), [(0, False), (6, False), (7, True), (9, True), (10, False)])
+    @in_virtual_time
+    async def test_the_next_reader_notices_an_overwritten_batch(self, start, is_lost):
+        cluster = build_cluster()
+        async with cluster.read() as earlier:
+            await sleep(1)
+        cluster.elect(1, end=6)
+        cluster.append(9)
+        async with cluster.read(start, after=earlier) as reading:
+            await sleep(1)
+        assert (isinstance(reading.error, LogTruncated), reading.position) == (is_lost, start if is_lost else 15)
+
+    @pytest.mark.parametrize("is_fresh", [True, False], ids=["fresh leader", "former leader"])
+    @in_virtual_time
+    async def test_a_leader_that_is_behind_proves_no_loss(self, is_fresh):
+        cluster = build_cluster()
+        broker = cluster.brokers[0]
+        broker.end = 3
+        if is_fresh:
+            broker.offsets_code = KafkaError.LEADER_NOT_AVAILABLE
+        else:
+            broker.stale_view = (0, 0)
+            cluster.elect(1)
+        async with cluster.read(6) as reading:
+            await sleep(1)
+            broker.end = 9
+            await sleep(1)
+        assert broker.fetches
+        assert (reading.error, reading.offsets) == (None, [6, 7, 8])
+
+    @in_virtual_time
+    async def test_an_earlier_epoch_is_a_loss_only_if_it_lasts(self):
+        cluster = FetchedCluster(round_trip_seconds=0.1)
+        cluster.elect(1)
+        cluster.append()
+        async with cluster.read() as reading:
+            await sleep(3)
+            cluster.epoch = 0
+            await sleep(FALLEN_EPOCH_SECONDS)
+            assert reading.error is None
+            await sleep(5)
+        assert isinstance(reading.error, LogTruncated)
+
+    @in_virtual_time
+    async def test_another_topic_of_the_same_name_is_not_read(self):
+        cluster = build_cluster()
+        async with cluster.read() as reading:
+            await sleep(1)
+            cluster.topic_id = "second"
+            cluster.cut_connections()
+            cluster.append()
+            await sleep(1)
+        assert (type(reading.error), reading.position) == (LogTruncated, 9)
+
+
+class TestOutages:
+    @pytest.mark.parametrize(
+        ("fault", "reason"),
+        [
+            ({"topic_code": KafkaError.UNKNOWN_TOPIC_OR_PART}, "does not exist"),
+            ({"topic_code": KafkaError.TOPIC_AUTHORIZATION_FAILED}, "needs the ACL Read"),
+            ({"version": 3}, "no version of the request Fetch"),
+        ],
     )
+    @in_virtual_time
+    async def test_a_refusal_ends_the_reading(self, fault, reason):
+        cluster = build_cluster()
+        vars(cluster).update(fault)
+        async with cluster.read() as reading:
+            await sleep(3)
+        assert isinstance(reading.error, LogRefused)
+        assert reason in str(reading.error)
 
-
-@pytest.mark.parametrize(("start", "sizes"), [(0, [2000, 2000, 500, 500]), (1, [500] * 10)], ids=["replay", "later"])
-@pytest.mark.asyncio
-async def test_only_a_replay_has_large_batches(consumer: ScriptedConsumer, start: int, sizes: list[int]) -> None:
-    consumer.messages = [build_record(start + number, leader_epoch=3) for number in range(5000)]
-    reader = kafka_reader.KafkaReader(
-        "", "t", start=Position(start), counters=LogCounters(), security=PLAINTEXT, known_end=lambda: Position(3000)
+    @pytest.mark.parametrize(
+        ("fault", "known_end", "seconds"),
+        [
+            ({"is_killed": True}, 0, 0.2),
+            ({"is_frozen": True}, 0, 0.2),
+            ({"stale_view": (0, 0), "end": 9}, 10, 1.1),
+            ({"stale_view": (0, 0), "end": 9}, 0, 6),
+        ],
     )
-    async with asyncio.timeout(TIMEOUT_SECONDS), aclosing(reader.batches()) as batches:
-        assert [len((await anext(batches)).records) for _ in sizes] == sizes
+    @in_virtual_time
+    async def test_the_successor_of_a_lost_leader_is_found(self, fault, known_end, seconds):
+        cluster = build_cluster()
+        async with cluster.read(known_end=lambda: min(known_end, cluster.end)) as reading:
+            await sleep(1)
+            vars(cluster.brokers[0]).update(fault)
+            await sleep(2)
+            cluster.elect(1)
+            cluster.append()
+            await sleep(seconds)
+        assert reading.offsets == list(range(10))
+
+    @pytest.mark.parametrize("step", [Step.DNS, Step.TLS, Step.LOGIN])
+    @in_virtual_time
+    async def test_an_outage_is_logged_once_with_its_step(self, step, caplog):
+        caplog.set_level(logging.INFO)
+        cluster = build_cluster()
+        async with cluster.read() as reading:
+            await sleep(1)
+            cluster.silent_step = step
+            cluster.cut_connections()
+            cluster.append()
+            await sleep(55)
+            cluster.silent_step = None
+            await sleep(15)
+        assert (reading.position, reading.counters.read_outages) == (10, 1)
+        assert caplog.messages == ["the log is unreachable; reading waits", "the log is reachable again"]
+        assert step.value in caplog.records[0].detail
 
 
-@pytest.mark.parametrize("hanging_call", ["poll", "close"])
-@pytest.mark.asyncio
-async def test_the_log_is_unavailable_if_the_consumer_hangs(consumer: ScriptedConsumer, hanging_call: str) -> None:
-    consumer.messages, consumer.hanging_call = [build_record(7, leader_epoch=3)], hanging_call
-    async with asyncio.timeout(TIMEOUT_SECONDS), aclosing(build_reader(known_end=100).batches()) as batches:
-        assert (await anext(batches)).position == 8
-        with pytest.raises(LogUnavailable, match="the Kafka consumer hangs"):
-            await anext(batches)
+class TestZones:
+    @pytest.mark.parametrize(
+        "fault",
+        [{"is_killed": True}, {"is_frozen": True}, {"end": 9}, {"end": 3}, {"fetch_code": KafkaError.INVALID_MSG}],
+        ids=str,
+    )
+    @in_virtual_time
+    async def test_the_leader_is_read_only_while_the_nearest_broker_fails(self, fault):
+        cluster = build_cluster()
+        leader, near = cluster.brokers[0], cluster.brokers[NEAR_ID]
+        async with cluster.read(zone="a") as reading:
+            await sleep(2)
+            healthy = dict(vars(near))
+            assert near.fetches
+            vars(near).update(fault)
+            for _ in range(4):
+                cluster.append()
+                await sleep(1.6)
+                assert reading.position == cluster.end
+            vars(near).update(healthy)
+            await sleep(20)
+            leader.fetches = 0
+            cluster.append()
+            await sleep(1)
+        assert (reading.offsets, leader.fetches) == (list(range(14)), 0)
+
+    @in_virtual_time
+    async def test_an_open_transaction_is_no_stall(self, caplog):
+        cluster = build_cluster()
+        cluster.append(producer=1)
+        async with cluster.read(zone="a") as reading:
+            await sleep(10)
+        assert (reading.position, caplog.messages) == (9, [])
 
 
-@pytest.mark.asyncio
-async def test_reading_can_be_stopped_although_the_consumer_hangs(consumer: ScriptedConsumer) -> None:
-    consumer.messages, consumer.hanging_call = [build_record(7, leader_epoch=3)], "close"
-    async with asyncio.timeout(TIMEOUT_SECONDS), aclosing(build_reader(known_end=8).batches()) as batches:
-        assert (await anext(batches)).position == 8
+@pytest.mark.parametrize("zone", ["", "a"])
+class TestDistance:
+    @pytest.mark.parametrize("round_trip_seconds", [0.15, 0.6])
+    @in_virtual_time
+    async def test_a_far_reader_keeps_up_with_a_busy_log(self, zone, round_trip_seconds, caplog):
+        cluster = FetchedCluster(round_trip_seconds=round_trip_seconds)
+        async with cluster.read(zone=zone) as reading:
+            await sleep(30 * round_trip_seconds)
+            caplog.clear()
+            for _ in range(40):
+                cluster.append(1, bytes(100_000))
+                await sleep(round_trip_seconds / 4)
+                assert cluster.end - reading.position <= 8
+        assert (reading.counters.read_errors, caplog.messages) == (0, [])
 
+    @in_virtual_time
+    async def test_a_far_replay_needs_few_round_trips(self, zone):
+        cluster = build_cluster(100, 1, bytes(100_000), round_trip_seconds=0.15)
+        async with cluster.read(zone=zone) as reading:
+            await sleep(0.15 * (13 + 5.5))  # 13 to find the leader and to connect
+        assert reading.position == 100
 
-@pytest.mark.parametrize("records", [1, 2 * kafka_reader.HANDED_OVER_BATCHES], ids=["idle log", "slow caller"])
-@pytest.mark.asyncio
-async def test_a_thread_that_waits_for_records_or_for_the_caller_is_not_abandoned(
-    monkeypatch: pytest.MonkeyPatch, consumer: ScriptedConsumer, records: int
-) -> None:
-    monkeypatch.setattr(kafka_reader, "BATCH_RECORDS", 1)
-    consumer.messages = [build_record(7 + number, leader_epoch=3) for number in range(records)]
-    async with asyncio.timeout(TIMEOUT_SECONDS), aclosing(build_reader(known_end=0).batches()) as batches:
-        await anext(batches)
-        await asyncio.sleep(3 * kafka_reader.MISSED_CHECKS_LIMIT * kafka_reader.HANG_CHECK_SECONDS)
-        consumer.messages.append(build_record(99, leader_epoch=3))
-        while (await anext(batches)).position != 100:
-            pass
-
-
-@pytest.mark.parametrize(
-    ("messages", "assignment"),
-    [
-        ([build_record(7, leader_epoch=3), build_record(8, leader_epoch=4)], (9, 4)),
-        ([build_record(7, leader_epoch=3), build_error(9, KafkaError._PARTITION_EOF)], (8, 3)),  # 8 is a marker
-        (
-            [build_record(7, leader_epoch=3), build_error(8, KafkaError._BAD_MSG), build_record(9, leader_epoch=4)],
-            (8, 3),
-        ),
-        ([build_error(9, KafkaError._PARTITION_EOF)], (9, None)),
-    ],
-    ids=["records", "a marker follows", "a damaged record follows", "no record"],
-)
-@pytest.mark.asyncio
-async def test_the_next_consumer_continues_after_the_last_record_with_its_leader_epoch(
-    consumer: ScriptedConsumer, messages: Sequence[Message], assignment: tuple[int, int | None]
-) -> None:
-    consumer.messages = list(messages)
-    async with asyncio.timeout(TIMEOUT_SECONDS), aclosing(build_reader(known_end=100).batches()) as batches:
-        await anext(batches)
-        await eventually(lambda: len(consumer.assignments) > 1, what="the next consumer")
-    assert consumer.assignments[:2] == [(7, None), assignment]
-
-
-@pytest.mark.parametrize(("start", "leader_epoch"), [(9, 3), (8, 3), (10, None), (0, None)])
-@pytest.mark.asyncio
-async def test_a_reader_that_continues_an_earlier_one_has_its_leader_epoch(
-    consumer: ScriptedConsumer, start: int, leader_epoch: int | None
-) -> None:
-    log = KafkaLog(LOCATION)
-    for position, offsets in ((7, [7, 8]), (start, [start])):
-        consumer.messages = [build_record(offset, leader_epoch=3) for offset in offsets]
-        async with asyncio.timeout(TIMEOUT_SECONDS), aclosing(log.read(Position(position))) as batches:
-            await anext(batches)
-    await log.close()
-    assert consumer.assignments == [(7, None), (start, leader_epoch)]
-
-
-@pytest.mark.asyncio
-async def test_the_next_consumer_does_not_read_a_skipped_record_again(
-    monkeypatch: pytest.MonkeyPatch, consumer: ScriptedConsumer
-) -> None:
-    monkeypatch.setattr(kafka_reader, "DAMAGE_RETRY_SECONDS", 0.0)
-    consumer.messages = [build_record(7, leader_epoch=3), build_error(8, KafkaError._BAD_MSG)]
-    async with asyncio.timeout(TIMEOUT_SECONDS), aclosing(build_reader(known_end=100).batches()) as batches:
-        await anext(batches)
-        await eventually(lambda: len(consumer.assignments) > 2, what="the next consumer")
-    assert consumer.assignments[:3] == [(7, None), (9, None), (9, None)]  # the start, the skip, the next consumer
-
-
-@pytest.mark.asyncio
-async def test_large_records_come_in_small_batches_and_few_wait_for_a_slow_caller(consumer: ScriptedConsumer) -> None:
-    value = bytes(400_000)
-    consumer.messages = [
-        Message(topic="t", partition=0, offset=offset, key=b"k", value=value, timestamp=(2, 1))
-        for offset in range(7, 67)
-    ]
-    async with asyncio.timeout(TIMEOUT_SECONDS), aclosing(build_reader(known_end=0).batches()) as batches:
-        async for batch in batches:
-            await asyncio.sleep(0.01)
-            assert len(batch.records) <= 3
-            assert (67 - batch.position - len(consumer.messages)) * len(value) < 5 << 20
-            if batch.position == 67:
-                break
+    @in_virtual_time
+    async def test_a_slow_download_is_no_silence(self, zone, caplog):
+        cluster = build_cluster(2, 1, bytes(1_000_000))
+        cluster.bytes_per_second = 150_000
+        async with cluster.read(zone=zone) as reading:
+            await sleep(14)
+        assert (reading.position, reading.counters.read_errors, caplog.messages) == (2, 0, [])

@@ -67,20 +67,6 @@ async def test_the_credentials_are_the_same_for_every_saved_form(tmp_path: Path,
     assert len((await security.read_credentials()).context.get_ca_certs()) == 1
 
 
-def test_a_changed_file_is_noticed_and_an_unreadable_file_counts_as_unchanged(tmp_path: Path) -> None:
-    file = tmp_path / "password"
-    file.write_text("first")
-    security = sasl(file)
-    before = security.read()
-    assert not security.has_changed_since(before)
-    file.unlink()
-    assert not security.has_changed_since(before)
-    file.write_bytes(b"\xff")
-    assert not security.has_changed_since(before)
-    file.write_text("second")
-    assert security.has_changed_since(before)
-
-
 @pytest.mark.asyncio
 async def test_a_plain_connection_needs_no_properties_and_no_credentials() -> None:
     assert PLAINTEXT.client_properties(PLAINTEXT.read()) == {}

@@ -1,0 +1,131 @@
+"""Fetches from a broker in the replica's zone, which the partition's leader has named (KIP-392).
+
+Such a broker delivers the same committed records, only later. No rule of the replica depends on this delay: the end of
+the log always comes from the partition's leader, and a late heartbeat only makes a new leader wait longer.
+
+Nothing waits for this broker, and none of its errors is believed. The reader uses the partition's leader while the
+connection opens, and for a while after any fault.
+"""
+
+import asyncio
+import logging
+import math
+from collections.abc import Callable
+from typing import Final
+
+from sharedlogkv.kafka.cluster.address import Address
+from sharedlogkv.kafka.cluster.link import Link
+from sharedlogkv.kafka.cluster.partition import Partition, unless_replaced
+from sharedlogkv_replica.log.kafka.fetch_requests import BrokerError, Fetch, Fetched, send_fetch
+
+logger = logging.getLogger(__name__)
+
+STALL_SECONDS: Final = 0.5
+"""A nearby broker has stalled if it owes an answer or a record for this time beyond the wait of a fetch."""
+
+FIRST_ABSENCE_SECONDS: Final = 2.0
+LONGEST_ABSENCE_SECONDS: Final = 300.0
+ABSENCE_FACTOR: Final = 8
+"""The time with the partition's leader after a fault. It grows by this factor if the fault returns soon."""
+
+
+class NearestBroker:
+    """One reader's way to the broker in its zone.
+
+    Args:
+        partition: the partition.
+        zone: `broker.rack` of the brokers to prefer; empty for none.
+        known_end: returns a position that the log is known to have reached.
+    """
+
+    def __init__(self, partition: Partition, zone: str, known_end: Callable[[], int]) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._partition = partition
+        self._zone = zone
+        self._known_end = known_end
+        self._broker_id = -1
+        self._link: Link | None = None
+        self._opening: asyncio.Task[None] | None = None
+        self._behind_since = math.inf
+        self._absent_until = -math.inf
+        self._absence_seconds = FIRST_ABSENCE_SECONDS
+
+    @property
+    def wanted_zone(self) -> str:
+        """The zone to name to the partition's leader; empty if the leader itself must deliver the records."""
+        return self._zone if self._link is None and self._loop.time() >= self._absent_until else ""
+
+    def choose(self, broker_id: int) -> None:
+        """Begin to connect to the broker that the leader has named."""
+        self.close()
+        address = self._partition.metadata.brokers.get(broker_id)
+        if address is None:
+            self.leave()
+            return
+        self._broker_id, self._link = broker_id, self._partition.brokers.create_link(address)
+        self._opening = asyncio.create_task(self._open(self._link), name="nearest-broker")
+
+    async def fetch(self, fetch: Fetch, epoch: int) -> Fetched | None:
+        """Return an answer without an error; None if the partition's leader must be asked."""
+        link = self._link
+        if link is None or self._opening is not None:
+            return None
+        described = self._partition.metadata.partitions.get(self._partition.number)
+        if not link.alive or (described and self._broker_id in set(described.replicas) - set(described.in_sync)):
+            self.leave()
+            return None
+        try:
+            return await self._fetch(link, fetch, epoch)
+        except BrokerError:
+            self.leave()  # The leader has changed, or this broker does not have the position yet.
+        except ConnectionError as error:
+            extra = {"position": fetch.position, "detail": str(error)}
+            logger.warning("reading has stalled; connecting again", extra=extra)
+            self.leave()
+        return None
+
+    def leave(self) -> None:
+        """Use the partition's leader for a while."""
+        self.close()
+        now = self._loop.time()
+        if now >= self._absent_until:
+            is_repeated = now < self._absent_until + LONGEST_ABSENCE_SECONDS
+            longer_seconds = min(ABSENCE_FACTOR * self._absence_seconds, LONGEST_ABSENCE_SECONDS)
+            self._absence_seconds = longer_seconds if is_repeated else FIRST_ABSENCE_SECONDS
+        self._absent_until = now + self._absence_seconds
+
+    def close(self) -> None:
+        """Close the connection. The leader may name a broker again."""
+        if self._opening is not None:
+            self._opening.cancel()
+        if self._link is not None:
+            self._link.close()
+        self._link, self._opening, self._behind_since = None, None, math.inf
+
+    async def _open(self, link: Link) -> None:
+        try:
+            await link.connection()
+        except ConnectionError as error:
+            logger.warning("the broker in this zone is unreachable; another one is read", extra={"detail": str(error)})
+            self.leave()
+        self._opening = None
+
+    async def _fetch(self, link: Link, fetch: Fetch, epoch: int) -> Fetched:
+        connection = await link.connection()
+        seconds = fetch.wait_seconds + link.latency.scale(STALL_SECONDS)
+
+        async def wait_for_silence(_: Address) -> None:
+            heard_at = math.nan
+            while heard_at != (heard_at := connection.channel.heard_at):
+                await asyncio.sleep(seconds / 2)
+
+        began, known_end = self._loop.time(), self._known_end()
+        async with unless_replaced(link.address, wait_for_silence, after_seconds=fetch.wait_seconds + seconds / 8):
+            fetched = await send_fetch(connection, self._partition.topic, fetch, epoch=epoch, zone=self._zone)
+        if fetched.error_code:
+            raise BrokerError(connection, fetched.error_code)
+        is_behind = not fetched.data and 0 <= fetched.end < known_end
+        self._behind_since = min(self._behind_since, began) if is_behind else math.inf
+        if self._loop.time() >= self._behind_since + seconds:
+            raise ConnectionError(f"the broker {connection} ends at offset {fetched.end}, and the log at {known_end}")
+        return fetched
