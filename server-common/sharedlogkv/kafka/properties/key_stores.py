@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Final
 
 from sharedlogkv.inputs.files import Content, UnusableFile, load_authorities
-from sharedlogkv.inputs.saved import parse_certificates, parse_private_key, to_utf8
+from sharedlogkv.inputs.saved import is_der_certificate, parse_certificates, parse_private_key, to_utf8
 
 CPU_SECONDS: Final = 5
 MEMORY_BYTES: Final = 64 << 20
@@ -104,6 +104,8 @@ def _is_pem(store: Content) -> bool:
             f"{store.name} has the format {kind}; convert it, and name the new file: "
             f"keytool -importkeystore -srckeystore {name} -destkeystore {name}.p12 -deststoretype PKCS12"
         )
+    if is_der_certificate(store.data):  # `parse_certificates` converts it
+        return True
     return not store.data.startswith(_DER_SEQUENCE) or b"-----BEGIN" in to_utf8(store.data)
 
 
