@@ -28,6 +28,7 @@ class Connections:
 
     Attributes:
         versions: the requests that each broker offers; empty until `check` has passed.
+        opening_seconds: the longest time to connect that `check` has measured.
     """
 
     def __init__(
@@ -38,6 +39,7 @@ class Connections:
         self._security = security
         self._timeout_seconds = timeout_seconds
         self.versions: dict[Address, OfferedVersions] = {}
+        self.opening_seconds = 0.0
 
     async def check(self) -> Result:
         """Connect to all brokers at the same time. Raise `ConnectionError` with the remedy."""
@@ -49,6 +51,7 @@ class Connections:
             raise ConnectionError(f"{error}; {remedy}") from error
         self.versions = {broker.address: broker.versions for broker in brokers}
         attempts = [attempt for each in addresses if (attempt := self._admin.brokers.shared_link(each).opened_by)]
+        self.opening_seconds = max(sum(attempt.seconds.values()) for attempt in attempts)
         return judge_connections(attempts, (await asyncio.to_thread(self._security.read)).describe())
 
     async def get(self, address: Address) -> BrokerConnection:
