@@ -55,7 +55,7 @@ COMPILED: Final = not records.__file__.endswith(".py")
 """True if the data path is compiled. Modules that are not compiled run from their source, and are slower."""
 
 HANG_TIMEOUT_SECONDS: Final = 60.0
-"""Much longer than every timeout in the loops of follower and committer, so that only a hang takes this long."""
+"""Longer than every timeout in the loops of follower and committer, so that only a hang takes this long."""
 
 MIN_WINDOW_SECONDS: Final = 600.0
 """Time for which requests with an idempotency key are remembered at least. The operator may raise the topic's

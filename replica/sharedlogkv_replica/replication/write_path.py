@@ -39,7 +39,8 @@ VALUE_OVERHEAD_BYTES: Final = SINGLE_RECORD_OVERHEAD_BYTES + RECORD_OVERHEAD_BYT
 """Maximum size of a batch of one record, without the record's value."""
 
 READ_INDEX_TIMEOUT_SECONDS: Final = 0.5
-"""If the leader has not answered after this time, a barrier may be the faster way to a linearizable read."""
+"""If the leader has not answered after this time, a barrier may be the faster way to a linearizable read. It grows
+with the distance from the log."""
 
 OWNER_CHECK_SECONDS: Final = 1.0
 """Interval at which a replica without a leader checks whether the log names its owner."""
@@ -237,7 +238,10 @@ class _LeaderPath(_AppendingPath):
         return self.leader_mode.write_router.write(transaction, waited_seconds)
 
     async def read_index(self, timeout_seconds: float) -> Offset:
-        seconds = min(timeout_seconds / 2, READ_INDEX_TIMEOUT_SECONDS)
+        extra_seconds = self._follower.distance.extra_seconds
+        seconds = READ_INDEX_TIMEOUT_SECONDS + extra_seconds
+        if extra_seconds < timeout_seconds / 2:  # otherwise a barrier comes too late, and only holds up the leader
+            seconds = min(seconds, timeout_seconds / 2)
         async with asyncio.timeout(seconds + timeout_seconds):
             return await find_read_index(
                 self.leader_mode.read_index, self.barrier_committer.barrier, leader_seconds=seconds
@@ -283,6 +287,7 @@ def build_write_path(
     options: dict[str, Any] = {
         "batch_limit_bytes": settings.value_limit_bytes + VALUE_OVERHEAD_BYTES,
         "limits": QueueLimits(size_bytes=settings.plan.write_queue_bytes),
+        "write_timeout_seconds": settings.write_timeout_seconds,
         "records_users": settings.records_users,
     }
     plain = PlainCommitter(log, follower.state, window, is_writer=leader is None, **options)

@@ -4,18 +4,15 @@ Each store has the settings that `check-kafka` names for its broker.
 """
 
 import asyncio
-import itertools
 import math
-from contextlib import asynccontextmanager
 from functools import partial
 
 import pytest
 
 from sharedlogkv_replica.kafka_check.latency import DEFAULTS_FIT_SECONDS, choose_settings, choose_ttl_seconds
+from tests.simulation.scenarios.load import LINEARIZABLE, now, using
 from tests.simulation.scenarios.scenario import find_roles, scenario
 from tests.support.background import in_background
-
-LINEARIZABLE = "consistency=linearizable"
 
 
 def on_broker(append_seconds, **options):
@@ -29,44 +26,6 @@ async def start(store, *, write_seconds=0.0, answer_seconds=0.0):
     for _ in range(3):
         store.add_replica()
     await store.start()
-
-
-def now():
-    return asyncio.get_running_loop().time()
-
-
-@asynccontextmanager
-async def using(store, replicas, *, writers):
-    """Write and read at the replicas during the block. Each request must succeed, and no read may be stale."""
-    chance, reads = store.world.chance("clients"), itertools.count()
-    known = [0] * len(replicas)  # the highest value of each key that a client has written or read
-
-    async def write(key):
-        client = await replicas[key].connect()
-        for value in itertools.count(1):
-            reply = await client.ask("PUT", f"/v1/kv/{key}", body=b"%d" % value)
-            assert reply.status == 204, reply
-            known[key] = value
-            await asyncio.sleep(chance.uniform(0, 0.3))
-
-    async def read(replica):
-        client = await replica.connect()
-        while True:
-            key = chance.randrange(len(known))
-            least = known[key]
-            reply = await client.ask("GET", f"/v1/kv/{key}?{LINEARIZABLE}")
-            assert reply.status in (200, 404), reply
-            value = int(reply.body) if reply.status == 200 else 0
-            assert value >= least
-            known[key] = max(known[key], value)
-            next(reads)
-            await asyncio.sleep(chance.uniform(0, 0.5))
-
-    clients = [partial(write, key) for key in range(writers)] + [partial(read, each) for each in replicas * 2]
-    async with in_background(*clients):
-        yield
-    assert next(reads) > 0
-    assert all(known[:writers])
 
 
 async def keep_lease(replica, ttl_seconds):

@@ -4,6 +4,7 @@ It adds what Kafka does after a loss of records: readers notice the loss, and pr
 """
 
 import asyncio
+import math
 import random
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Iterator, Sequence
 from contextlib import aclosing, asynccontextmanager, contextmanager, suppress
@@ -13,7 +14,8 @@ from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.records import START, Batch, Entry, LogRecord, Offset, Position
 from sharedlogkv_replica.errors import LogTruncated, LogUnavailable, OutcomeUnknown, ReplicaError
-from sharedlogkv_replica.log.fenced_writer import Appended, OutOfSequence
+from sharedlogkv_replica.log.base import batch_bound_bytes
+from sharedlogkv_replica.log.fenced_writer import Appended, FencedWriter, OutOfSequence
 from sharedlogkv_replica.log.own_batches import REST_SECONDS
 from tests.simulation.world.network import Network
 from tests.simulation.world.scheduler import Process
@@ -37,6 +39,9 @@ class Broker(MemoryBroker):
         epochs: number of the epochs that claims have asked for.
         draw_write_seconds: returns the time from the arrival of a batch until readers see it, as on object storage.
         draw_answer_seconds: returns the time from then until the answer leaves.
+        upload_bytes_per_second: the rate at which a batch travels to the broker.
+        connect_seconds: time from a replica's start until the connections for a claim are open.
+        epoch_seconds: time that the coordinator needs for an epoch.
     """
 
     def __init__(self, network: Network, **settings: Any) -> None:
@@ -47,6 +52,8 @@ class Broker(MemoryBroker):
         self.epochs = 0
         self.draw_write_seconds: Callable[[], float] = lambda: 0.0
         self.draw_answer_seconds: Callable[[], float] = lambda: 0.0
+        self.upload_bytes_per_second = math.inf
+        self.connect_seconds = self.epoch_seconds = 0.0
         self.process = Process(network.scheduler, BROKER_HOST)
         self._network = network
         self._waiters: list[asyncio.Future[None]] = []
@@ -155,6 +162,16 @@ class RemoteLog(FaultyLog):
         self._there, self._back = (host, BROKER_HOST), (BROKER_HOST, host)
         self._is_connected = True  # False after an append without an answer, until both links work
         self._known_losses = len(broker.losses)
+        self._connected_at = network.scheduler.now + broker.connect_seconds
+
+    def fenced_writer(self) -> FencedWriter:
+        """See `SharedLog.fenced_writer`."""
+        writer = super().fenced_writer()
+        writer.wait_until_connected = self._wait_until_connected
+        return writer
+
+    async def _wait_until_connected(self) -> None:
+        await _pause(max(0.0, self._connected_at - self._network.scheduler.now))
 
     async def read(self, start: Position) -> AsyncGenerator[Batch, None]:
         """See `SharedLog.read`."""
@@ -219,6 +236,8 @@ class RemoteLog(FaultyLog):
     async def _next_epoch(self, deadline: float) -> ProducerIdentity:
         with suppress(TimeoutError):
             async with asyncio.timeout_at(deadline), self._exchange():
+                await self._wait_until_connected()
+                await _pause(self._broker.epoch_seconds)
                 return await super()._next_epoch(deadline)
         raise LogUnavailable("the log could not be reached in time")
 
@@ -253,6 +272,7 @@ class RemoteLog(FaultyLog):
         try:
             with suppress(TimeoutError):
                 async with asyncio.timeout_at(deadline), self._exchange():
+                    await _pause(batch_bound_bytes(entries) / self._broker.upload_bytes_per_second)
                     await _pause(self._broker.draw_write_seconds())
                     has_arrived = True
                     try:

@@ -54,7 +54,7 @@ def running(
         deadline = threading.Timer(REPLAY_SECONDS, process.kill)
         deadline.start()
         try:
-            while not lines or lines[-1]["message"] != "replay finished":
+            while not lines or lines[-1]["message"] not in ("replay finished", "started from a peer"):
                 output = process.stdout.readline()
                 assert output, f"the replica ended, or its replay took more than {REPLAY_SECONDS} s: {lines[-3:]}"
                 lines.append(json.loads(output))

@@ -51,6 +51,9 @@ class RecordingCallbacks:
     def may_append(self) -> bool:
         return self.can_append
 
+    def on_upload(self, *, until: float) -> None:
+        del until
+
     def on_batch_acknowledged(self, *, sent_at: float) -> None:
         del sent_at
         self.committed += 1
@@ -95,7 +98,11 @@ class CommitterBench:
         self.callbacks = RecordingCallbacks()
         self.follower = build_follower(self.log)
         parts = (self.log, self.follower.state, self.window)
-        sizes = {"batch_limit_bytes": 100_000, "limits": limits or QueueLimits()}
+        sizes = {
+            "batch_limit_bytes": 100_000,
+            "limits": limits or QueueLimits(),
+            "write_timeout_seconds": timeout_seconds,
+        }
         if needs_term:
             self.committer = LeaderCommitter(*parts, **sizes)
             self.committer.attach_election(self.callbacks)

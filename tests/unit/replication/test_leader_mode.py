@@ -30,6 +30,9 @@ class HangingWriter(FencedWriter):
     def __init__(self) -> None:
         pass  # it uses nothing of its base class
 
+    async def wait_until_connected(self) -> None:
+        pass
+
     async def claim(
         self,
         build_batch: Callable[[ProducerIdentity], Sequence[Entry]],

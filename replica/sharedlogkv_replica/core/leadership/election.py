@@ -207,6 +207,11 @@ class Election:
         if self._lease is not None:
             self._lease.renew(sent_at)
 
+    def note_upload(self, until: float) -> None:
+        """Keep the term while a large batch may be on its way. This permits no read, and is no step either."""
+        if self._lease is not None:
+            self._lease.upload_until = until
+
     # ---- Steps ----
 
     def step(self, event: events.ElectionEvent, now: float) -> tuple[events.Effect, ...]:

@@ -29,7 +29,8 @@ from sharedlogkv_replica.core.control_records import Claim, ControlRecord, Produ
 from sharedlogkv_replica.core.records import Offset
 
 CHECK_TIMEOUT_SECONDS: Final = 3.0
-"""Time for the result of `CheckLeader`. Without one, this replica regards the leader as alive."""
+"""Time for the result of `CheckLeader`. Without one, this replica regards the leader as alive. A check takes two or
+three round trips to the log on open connections, so this is enough for a round trip of a second."""
 
 MIN_READ_LEASE_MS: Final = 300
 """A claim takes nearly as long, so a shorter read lease would cost heartbeats without shortening a failover."""
@@ -181,7 +182,7 @@ class ClaimSent:
 
 @dataclass(frozen=True, slots=True)
 class ClaimAcknowledged:
-    """Our claim is in the log, and the log has proved that it fences. `sent_at` is a time before the first request."""
+    """Our claim is in the log, and the log has proved that it fences. `sent_at` is a time before its append."""
 
     offset: Offset
     producer: ProducerIdentity

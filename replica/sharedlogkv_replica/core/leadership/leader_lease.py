@@ -84,6 +84,7 @@ class LeaderLease:
         last_append_at: time before the last known batch was sent, or time of the last request for a heartbeat.
         renewed_at: time before the last acknowledged batch was sent.
         peer_lost_at: time at which the connection of a peer last ended.
+        upload_until: time until which the last large batch may be on its way.
     """
 
     term: Term
@@ -92,6 +93,7 @@ class LeaderLease:
     last_append_at: float
     renewed_at: float = -math.inf
     peer_lost_at: float = -math.inf
+    upload_until: float = -math.inf
 
     @property
     def read_lease_end(self) -> float:
@@ -108,8 +110,9 @@ class LeaderLease:
         """Time until which this replica tells its peers that it leads the term.
 
         Unlike the long lease, it also counts from the claim. So peers do not claim while this replica waits to lead.
+        Nor do they claim during an upload, which no heartbeat can overtake.
         """
-        return max(self.claimed_at, self.renewed_at) + self.claim.lease_ms / 1000
+        return max(max(self.claimed_at, self.renewed_at) + self.claim.lease_ms / 1000, self.upload_until)
 
     @property
     def append_deadline(self) -> float:

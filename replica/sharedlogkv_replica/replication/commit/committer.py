@@ -37,7 +37,10 @@ from sharedlogkv_replica.replication.state.applied_state import AppliedState
 APPEND_TIMEOUT_SECONDS: Final = 10.0
 """Timeout of one append or claim. It is longer than Kafka needs to elect another leader of the partition. The term may
 end earlier (`LeaderLease.append_deadline`). Then the waiting writes go to the next leader, and the batch in flight
-still gets its result."""
+still gets its result. A longer write timeout replaces it, and a leader's large batch gets the time for its upload."""
+
+LONGEST_APPEND_SECONDS: Final = 55.0
+"""The liveness probe takes a longer append for a hang."""
 
 RETRY_PAUSE_SECONDS: Final = 0.05
 """Pause after a failed batch."""
@@ -54,11 +57,13 @@ class Committer(abc.ABC):
         window: requests that were already carried out.
         batch_limit_bytes: size of the largest batch, until the log reports its own limit.
         limits: limits of the queue.
+        write_timeout_seconds: longest time from the arrival of a write to its answer.
         records_users: False if the records name no user.
 
     Attributes:
         queue: the accepted writes.
         in_doubt: sent batches whose outcome is not known yet.
+        append_timeout_seconds: see `APPEND_TIMEOUT_SECONDS`.
     """
 
     def __init__(
@@ -69,10 +74,13 @@ class Committer(abc.ABC):
         *,
         batch_limit_bytes: int,
         limits: QueueLimits,
+        write_timeout_seconds: float,
         records_users: bool,
     ) -> None:
         self._log = log
         self._state = state
+        self._write_timeout_seconds = min(write_timeout_seconds, LONGEST_APPEND_SECONDS)
+        self.append_timeout_seconds = max(APPEND_TIMEOUT_SECONDS, self._write_timeout_seconds)
         self._wake = asyncio.Event()
         self._commit_delay = CommitDelay(self._wake)
         self.queue = WriteQueue(
@@ -179,7 +187,7 @@ class Committer(abc.ABC):
             first = await self._append(batch)
             return self._in_flight.succeed(batch, first, sent_at, self._appended_ms())
         except APPEND_ERRORS as error:
-            self._in_flight.fail(batch, error)
+            self._in_flight.fail(batch, error, sent_at)
             raise
         finally:
             self._state.load.book_to(WRITES)  # for the responses; applying the batch has changed the account

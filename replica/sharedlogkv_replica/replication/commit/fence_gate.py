@@ -16,8 +16,6 @@ from sharedlogkv_replica.log.fenced_writer import NoFence
 
 logger = logging.getLogger(__name__)
 
-TIMEOUT_SECONDS: Final = 5.0
-
 RETRY_SECONDS: Final = 10.0
 """Pause after a refused test. A write ends it early, unless the log has shown that it has no fence."""
 
@@ -30,10 +28,11 @@ class FenceGate:
         refusal: why the log has refused the last test; empty if it did not.
     """
 
-    def __init__(self, log: SharedLog) -> None:
+    def __init__(self, log: SharedLog, *, timeout_seconds: float) -> None:
         self.is_open = False
         self.refusal = ""
         self._log = log
+        self._timeout_seconds = timeout_seconds
         self._lock = asyncio.Lock()
         self._retry_at = -math.inf
         self._has_no_fence = False
@@ -54,7 +53,7 @@ class FenceGate:
 
     async def _test(self) -> None:
         try:
-            await self._log.check_fence(timeout_seconds=TIMEOUT_SECONDS)
+            await self._log.check_fence(timeout_seconds=self._timeout_seconds)
         except LogRefused as error:
             if str(error) != self.refusal:
                 logger.warning("the log refuses writes", extra={"detail": str(error)})

@@ -101,6 +101,7 @@ class InFlightBatch:
         end = first + len(batch.entries)
         self.failure = None
         seconds = clock.monotonic() - sent_at
+        queue.upload_rate.note_acknowledged(queue.taken_bytes if batch.writes else 0, seconds)
         most_records = max(BATCH_RECORDS, min(int(seconds * RECORDS_PER_APPEND_SECOND), MAX_BATCH_RECORDS))
         queue.batch_records = min(queue.batch_records * 9 // 8 + 1, most_records)  # a single stall changes little
         self._commit_delay.batch_committed(
@@ -130,8 +131,10 @@ class InFlightBatch:
             "the size is as planned"
         )
 
-    def fail(self, batch: SentBatch, error: ReplicaError) -> None:
+    def fail(self, batch: SentBatch, error: ReplicaError, sent_at: float) -> None:
         """End the writes of a batch that was not acknowledged."""
+        if batch.writes and isinstance(error, OutcomeUnknown):
+            self._queue.upload_rate.note_unanswered(self._queue.taken_bytes, clock.monotonic() - sent_at)
         # A transaction can't be split, and control records do not count.
         parts = len(batch.writes) or sum(not is_reserved(entry.key) for entry in batch.entries)
         if isinstance(error, RecordTooLarge) and parts > 1:  # the log accepts less than it has reported

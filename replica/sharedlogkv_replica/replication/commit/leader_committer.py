@@ -11,6 +11,7 @@ import secrets
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from typing import Final, Protocol
 
+from sharedlogkv.kafka.cluster.channel import SLOWEST_UPLOAD_BYTES_PER_SECOND
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.control_records import (
     ControlRecord,
@@ -24,7 +25,7 @@ from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.errors import Fenced, NoLeader, OutcomeUnknown, ReplicaError
 from sharedlogkv_replica.log.base import SharedLog
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim, NoFence
-from sharedlogkv_replica.replication.commit.committer import APPEND_ERRORS, APPEND_TIMEOUT_SECONDS, Committer
+from sharedlogkv_replica.replication.commit.committer import APPEND_ERRORS, LONGEST_APPEND_SECONDS, Committer
 from sharedlogkv_replica.replication.commit.digest_writer import DigestWriter
 from sharedlogkv_replica.replication.commit.in_doubt import SentBatch
 from sharedlogkv_replica.replication.commit.write_queue import QueueLimits
@@ -35,6 +36,10 @@ MAX_STANDBYS: Final = 8
 
 TERM_CHECK_SECONDS: Final = 0.25
 """Interval at which the committer checks whether the term has ended, while it waits for the map."""
+
+PREPARATION_SECONDS: Final = 1.0
+"""A term counts from at most this time before its claim is sent. The epoch may take much longer, as on a new cluster,
+which must first create its coordinator."""
 
 _NOT_LEADING: Final = NoLeader("this replica does not lead; nothing was written")
 
@@ -48,6 +53,10 @@ class CommitterCallbacks(Protocol):
 
     def may_append(self) -> bool:
         """Return False if the log has acknowledged no batch of this term for too long."""
+        ...
+
+    def on_upload(self, *, until: float) -> None:
+        """A large batch is sent. On a thin link, it is on its way until this time (monotonic clock, seconds)."""
         ...
 
     def on_batch_acknowledged(self, *, sent_at: float) -> None:
@@ -94,10 +103,17 @@ class LeaderCommitter(Committer):
         *,
         batch_limit_bytes: int,
         limits: QueueLimits,
+        write_timeout_seconds: float,
         records_users: bool = True,
     ) -> None:
         super().__init__(
-            log, state, window, batch_limit_bytes=batch_limit_bytes, limits=limits, records_users=records_users
+            log,
+            state,
+            window,
+            batch_limit_bytes=batch_limit_bytes,
+            limits=limits,
+            write_timeout_seconds=write_timeout_seconds,
+            records_users=records_users,
         )
         self.queue.refusal = _NOT_LEADING
         self.term: Term | None = None
@@ -188,13 +204,20 @@ class LeaderCommitter(Committer):
     async def _claim(
         self, build_batch: Callable[[ProducerIdentity], Sequence[Entry]], open_producer_ids: Collection[int]
     ) -> None:
+        await self._fenced_writer.wait_until_connected()
         sent_at = self._busy_since = clock.monotonic()
+
+        def build(producer: ProducerIdentity) -> Sequence[Entry]:
+            nonlocal sent_at
+            sent_at = max(sent_at, clock.monotonic() - PREPARATION_SECONDS)
+            return build_batch(producer)
+
         try:
             if self._has_seen_no_fence:  # the peers would take each further claim in the log for a leader
-                await self._log.check_fence(timeout_seconds=APPEND_TIMEOUT_SECONDS)
-                self._has_seen_no_fence = False
+                await self._log.check_fence(timeout_seconds=self.append_timeout_seconds)
+                self._has_seen_no_fence, self._busy_since = False, clock.monotonic()
             claimed = await self._fenced_writer.claim(
-                build_batch, open_producer_ids=open_producer_ids, timeout_seconds=APPEND_TIMEOUT_SECONDS
+                build, open_producer_ids=open_producer_ids, timeout_seconds=self.append_timeout_seconds
             )
         except APPEND_ERRORS as error:
             self._has_seen_no_fence |= isinstance(error, NoFence)
@@ -209,7 +232,7 @@ class LeaderCommitter(Committer):
     async def _resign(self, entry: Entry) -> None:
         self._busy_since = clock.monotonic()
         try:
-            await self._fenced_writer.append([entry], timeout_seconds=APPEND_TIMEOUT_SECONDS)
+            await self._fenced_writer.append([entry], timeout_seconds=self.append_timeout_seconds)
         except APPEND_ERRORS as error:
             self._election.on_resigned(error)
         else:
@@ -259,7 +282,11 @@ class LeaderCommitter(Committer):
 
     def _append(self, batch: SentBatch) -> Awaitable[Offset]:
         assert batch.header is not None, "a leader appends nothing without a term"
-        return self._fenced_writer.append(batch.entries, timeout_seconds=APPEND_TIMEOUT_SECONDS)
+        timeout_seconds = self.append_timeout_seconds
+        if batch.writes and (upload_seconds := self.queue.taken_bytes // SLOWEST_UPLOAD_BYTES_PER_SECOND):
+            self._election.on_upload(until=clock.monotonic() + min(upload_seconds, self._write_timeout_seconds))
+            timeout_seconds = min(timeout_seconds + upload_seconds, LONGEST_APPEND_SECONDS)
+        return self._fenced_writer.append(batch.entries, timeout_seconds=timeout_seconds)
 
     def _appended_ms(self) -> int:
         return self._fenced_writer.appended_ms

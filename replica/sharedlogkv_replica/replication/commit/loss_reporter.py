@@ -21,6 +21,7 @@ from sharedlogkv_replica.replication.state.applied_state import AppliedState
 logger = logging.getLogger(__name__)
 
 RETRY_SECONDS: Final = 0.25
+"""Pause between two attempts. It ends no append, so a far log costs further barriers at most."""
 COPY_PART_BYTES: Final = 256 << 10
 
 

@@ -12,7 +12,7 @@ from sharedlogkv_replica.core.records import Offset
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.errors import LogRefused, LogUnavailable, RecordTooLarge, ReplicaError
 from sharedlogkv_replica.log.base import SharedLog
-from sharedlogkv_replica.replication.commit.committer import APPEND_ERRORS, APPEND_TIMEOUT_SECONDS, Committer
+from sharedlogkv_replica.replication.commit.committer import APPEND_ERRORS, Committer
 from sharedlogkv_replica.replication.commit.fence_gate import FenceGate
 from sharedlogkv_replica.replication.commit.in_doubt import SentBatch
 from sharedlogkv_replica.replication.commit.write_queue import QueueLimits
@@ -20,7 +20,7 @@ from sharedlogkv_replica.replication.state.applied_state import AppliedState
 
 BARRIER_TIMEOUT_SECONDS: Final = 5.0
 """Timeout of a batch that contains only a barrier. The reads that wait for it have ended by then, and later reads need
-the next barrier."""
+the next barrier. A longer write timeout replaces it. A connection that takes longer to open serves the next batch."""
 
 APPEND_TIMEOUT_SHARE: Final = 0.9
 """Without a leader, an append may take this share of the time that is left for the first write. Then the log reports
@@ -39,6 +39,7 @@ class PlainCommitter(Committer):
 
     Attributes:
         barriers: number of requested barriers, for the metrics.
+        barrier_timeout_seconds: see `BARRIER_TIMEOUT_SECONDS`. It also limits a test of the fence.
         fence_gate: must be open for all but barriers and reports.
     """
 
@@ -50,14 +51,22 @@ class PlainCommitter(Committer):
         *,
         batch_limit_bytes: int,
         limits: QueueLimits,
+        write_timeout_seconds: float,
         records_users: bool = True,
         is_writer: bool,
     ) -> None:
         super().__init__(
-            log, state, window, batch_limit_bytes=batch_limit_bytes, limits=limits, records_users=records_users
+            log,
+            state,
+            window,
+            batch_limit_bytes=batch_limit_bytes,
+            limits=limits,
+            write_timeout_seconds=write_timeout_seconds,
+            records_users=records_users,
         )
         self.barriers = 0
-        self.fence_gate = FenceGate(log)
+        self.barrier_timeout_seconds = max(BARRIER_TIMEOUT_SECONDS, self._write_timeout_seconds)
+        self.fence_gate = FenceGate(log, timeout_seconds=self.barrier_timeout_seconds)
         self._is_writer = is_writer
         self._open_barriers: list[asyncio.Future[Offset]] = []  # in order of arrival, including the batch in flight
 
@@ -95,7 +104,7 @@ class PlainCommitter(Committer):
     async def _send_records(self, records: Sequence[ControlRecord], appended: "asyncio.Future[Offset]") -> None:
         entries = [encode_control_record(record) for record in records]
         try:
-            first = await self._log.append(entries, timeout_seconds=BARRIER_TIMEOUT_SECONDS)
+            first = await self._log.append(entries, timeout_seconds=self.barrier_timeout_seconds)
         except APPEND_ERRORS as error:
             fail(appended, error)
         else:
@@ -166,7 +175,15 @@ class PlainCommitter(Committer):
         revisions = self._state.parts.revisions
         if batch.writes and revisions.is_numbered_by_leader and revisions.revision > self._state.position:
             raise LogRefused("after a copy, take-over or import, revisions are above the offsets; use writeMode Leader")
-        return self._log.append(batch.entries, timeout_seconds=_find_timeout_seconds(batch))
+        return self._log.append(batch.entries, timeout_seconds=self._find_timeout_seconds(batch))
+
+    def _find_timeout_seconds(self, batch: SentBatch) -> float:
+        """Return the timeout of an append. On a thin link, an old first write must not fail all the others."""
+        if not batch.writes:
+            return self.barrier_timeout_seconds
+        left_seconds = batch.writes[0][0].deadline - asyncio.get_running_loop().time()
+        upload_seconds = self.queue.upload_rate.estimate_seconds(self.queue.taken_bytes)
+        return min(self.append_timeout_seconds, max(0.001, APPEND_TIMEOUT_SHARE * left_seconds, 2 * upload_seconds))
 
     def _require_right_to_append(self) -> None:
         """Check that this replica may append a batch without a claim. For a leader, the election checks this.
@@ -185,11 +202,3 @@ class PlainCommitter(Committer):
         stopped = LogUnavailable("the replica stops; nothing was written")
         self._refuse_writes(stopped)
         self._end_barriers(len(self._open_barriers), stopped)
-
-
-def _find_timeout_seconds(batch: SentBatch) -> float:
-    """Return the timeout of an append. The constants at the top of this module explain the two cases."""
-    if not batch.writes:
-        return BARRIER_TIMEOUT_SECONDS
-    left_seconds = batch.writes[0][0].deadline - asyncio.get_running_loop().time()
-    return min(APPEND_TIMEOUT_SECONDS, max(0.001, APPEND_TIMEOUT_SHARE * left_seconds))

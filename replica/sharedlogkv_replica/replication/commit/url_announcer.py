@@ -23,7 +23,8 @@ SETTLE_SECONDS: Final = 2.0
 """Time after the first announcement of a new URL in which replicas that have started with this one announce theirs."""
 
 LOG_END_SECONDS: Final = 0.5
-"""Longest wait for the newest announcements. During an outage of the log, an older list is better than none."""
+"""Longest wait for the newest announcements. During an outage of the log, an older list is better than none. It grows
+with the distance from the log."""
 
 
 class UrlAnnouncer:
@@ -37,6 +38,7 @@ class UrlAnnouncer:
     def __init__(self, follower: Follower, committer: PlainCommitter, find_store_id: Callable[[], str]) -> None:
         self.is_running = self.is_joining = False
         self._state = follower.state
+        self._distance = follower.distance
         self._committer = committer
         self._find_store_id = find_store_id
         self._log_end = Singleflight(functools.partial(_ask_last_offset, follower), follower.state.offset_waiters)
@@ -51,7 +53,7 @@ class UrlAnnouncer:
         with contextlib.suppress(TimeoutError, ReplicaError):
             async with asyncio.timeout(timeout_seconds):
                 await self._settled.wait()
-                await self._log_end.join(timeout_seconds=LOG_END_SECONDS)
+                await self._log_end.join(timeout_seconds=LOG_END_SECONDS + self._distance.extra_seconds)
 
     async def run(self, find_urls: Callable[[], Sequence[str]], *, are_configured: bool) -> None:
         """Announce the present result of `find_urls` until cancelled."""

@@ -62,6 +62,7 @@ from sharedlogkv_replica.log.base import BATCH_OVERHEAD_BYTES
 from sharedlogkv_replica.log.throttle import Throttle
 from sharedlogkv_replica.replication.commit.commit_delay import CommitDelay
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
+from sharedlogkv_replica.replication.commit.upload_rate import UploadRate
 from sharedlogkv_replica.replication.commit.write_room import WriteRoom
 
 REQUEST_LIMIT_BYTES: Final = REQUEST_OVERHEAD_BYTES + 2 * REQUEST_ID_LIMIT_BYTES
@@ -176,6 +177,8 @@ class WriteQueue:
         outage: error of the last batch, while the next one is in flight; new writes are refused meanwhile.
         batch_limit_bytes: size of the largest batch, including all overhead.
         batch_records: number of records or writes at which the next batch is full.
+        upload_rate: limits the size of a batch on a thin link.
+        taken_bytes: size of the writes that the last `take_batch` has returned.
         counters: results of the writes, for the metrics.
     """
 
@@ -214,6 +217,8 @@ class WriteQueue:
         self.outage: ReplicaError | None = None
         self.batch_limit_bytes = batch_limit_bytes
         self.batch_records = BATCH_RECORDS
+        self.upload_rate = UploadRate()
+        self.taken_bytes = 0
         self.counters = WriteCounters()
 
     def __len__(self) -> int:
@@ -281,8 +286,9 @@ class WriteQueue:
         if self._has_sent_writes and self.throttle.until > -math.inf:
             self._pause()
         planned: list[PlannedWrite] = []
+        self.taken_bytes, full_bytes = 0, self.upload_rate.batch_bytes
         for taken in range(self.batch_records):
-            if not self._waiting or len(planner.entries) >= self.batch_records:
+            if not self._waiting or len(planner.entries) >= self.batch_records or self.taken_bytes >= full_bytes:
                 break
             pending = self._waiting.first()
             if pending.done():  # the caller has cancelled it
@@ -370,6 +376,7 @@ class WriteQueue:
             self._answer(pending, result)
         else:
             pending.is_in_batch = True
+            self.taken_bytes += pending.size_bytes
             planned.append((pending, result))
         return True
 

@@ -11,7 +11,7 @@ from sharedlogkv_replica.core.control_records import WriteStop, WriteStopEnd
 from sharedlogkv_replica.core.writes.transactions import DescribeLease, KeepLeaseAlive, ReadLeaseTtl, Transaction
 from sharedlogkv_replica.errors import LogUnavailable, ReplicaError
 from sharedlogkv_replica.replication.commit.committer import Committer
-from sharedlogkv_replica.replication.commit.plain_committer import BARRIER_TIMEOUT_SECONDS, PlainCommitter
+from sharedlogkv_replica.replication.commit.plain_committer import PlainCommitter
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
 
 RETRY_SECONDS: Final = 0.25
@@ -62,7 +62,9 @@ class WriteStopper:
                 with contextlib.suppress(ReplicaError):
                     record = WriteStop(state.log_id) if stops else WriteStopEnd()
                     offset = await self._barrier_committer.append_records([record])
-                    await state.offset_waiters.wait(offset, timeout_seconds=BARRIER_TIMEOUT_SECONDS)
+                    await state.offset_waiters.wait(
+                        offset, timeout_seconds=self._barrier_committer.barrier_timeout_seconds
+                    )
                     if stops == state.is_stop_requested:
                         state.request_stop(stops=False)  # from now on, any replica can end the stop
                         self._is_pending.clear()

@@ -46,6 +46,7 @@ from typing import Final, Literal
 
 from sharedlogkv_replica.aio import clock, idle
 from sharedlogkv_replica.aio.completion import fail
+from sharedlogkv_replica.core.health.distance import Distance
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.health.readiness import Readiness, Reason
 from sharedlogkv_replica.core.records import Batch, Position
@@ -84,7 +85,8 @@ POLL_SECONDS: Final = 1.0
 of the answer. If the new log is shorter than the map, the next write notices it too
 (replication/commit/in_flight.py)."""
 TRUSTED_ID_SECONDS: Final = 2.0
-"""Within this time after a poll or a record, no new log has grown as long as the old one."""
+"""Within this time after a poll or a record, no new log has grown as long as the old one. Later, a batch costs one
+more question."""
 MIN_POLL_SECONDS: Final = 0.05
 """Shortest interval, while records are held back until the end is known."""
 
@@ -117,6 +119,7 @@ class Follower:
         state: the map, and everything else that the applied records determine.
         start: where the map has come from, or how far it is.
         starts: number of runs that could open the log, except those after an unusable snapshot.
+        distance: measured by the poll.
         open_transaction: a transaction of another program that keeps this replica from reading on.
         loss_found: set when `state.lost` has a pending loss; cleared by `loss_reporter.py`.
         is_urgent: True while the map is so far behind that records go before reads; set by `LoadShedder`.
@@ -169,6 +172,7 @@ class Follower:
         self.state = state
         self.start = start
         self.starts = 0
+        self.distance = Distance()
         self.open_transaction = OpenTransaction(log)
         self.loss_found = self._gate.loss_found
         self.is_urgent = False
@@ -446,6 +450,7 @@ class Follower:
             self.last_active_at = asked_at = clock.monotonic()
             try:
                 self._check_id(await self._log.identify())
+                self.distance.note_answer(clock.monotonic() - asked_at)
                 await self.open_transaction.check(self.state.completeness.position, await self.ask_end())
             except (LogRefused, LogUnavailable) as error:
                 self._begin_outage("query", error)

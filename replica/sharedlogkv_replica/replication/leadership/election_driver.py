@@ -17,6 +17,9 @@ late resigns before it leads. The same holds for the verdict about its map (`cor
 
 **Lost revisions.** Before a claim, the driver asks the peers whether they have revisions that the log lacks
 (`peer_poll.py`). If the leader has just crashed while this replica followed it, the claim does not wait for them.
+
+**A far log.** The limits for the lag, for a stalled append and for reading to the log's end grow with the round trip
+(`core/health/distance.py`). The limits for peers do not, because a peer answers without asking the log.
 """
 
 import asyncio
@@ -140,6 +143,7 @@ class ElectionDriver:
         self._committer = committer
         self._follower = follower
         self._state = follower.state
+        self._distance = follower.distance
         self._window = window
         self._name = name
         self._lease_seconds = lease_seconds
@@ -175,6 +179,11 @@ class ElectionDriver:
         """Seconds since the last check by `run`, for the liveness probe."""
         return clock.monotonic() - self._checked_at
 
+    @property
+    def is_log_far(self) -> bool:
+        """True if the round trip to the log is too long to be ignored."""
+        return self._distance.extra_seconds > 0
+
     def has_leader(self) -> bool:
         """Return whether a leader was heard within `LEADER_SILENCE_LEASES` leases, or the replay ended within them."""
         return clock.monotonic() - self._leader_heard_at < LEADER_SILENCE_LEASES * self._leader_lease_seconds
@@ -201,14 +210,16 @@ class ElectionDriver:
 
     def is_stalled(self) -> bool:
         """See `Election.is_stalled`."""
-        return self._election.is_stalled(self._committer.append_age_seconds)
+        return self._election.is_stalled(self._committer.append_age_seconds - self._distance.extra_seconds)
 
     async def hand_over(self, term: Term) -> bool:
         """See `Leader`."""
         committer = self._committer
         if committer.in_flight is None or not self.is_stalled():
             return False
-        if not await hand_over.is_cut_off(committer.in_flight, self._follower.ask_end) or committer.term != term:
+        seconds = hand_over.LEADER_SECONDS + self._distance.extra_seconds
+        is_cut_off = await hand_over.is_cut_off(committer.in_flight, self._follower.ask_end, seconds)
+        if not is_cut_off or committer.term != term:
             return False
         logger.warning("a standby reaches the log and this leader does not, so it hands over", extra={"term": term})
         self._dispatch(events.CutOffFromLog())
@@ -322,6 +333,10 @@ class ElectionDriver:
         """See `CommitterCallbacks`."""
         return self._election.may_append(clock.monotonic())
 
+    def on_upload(self, *, until: float) -> None:
+        """See `CommitterCallbacks`."""
+        self._election.note_upload(until)
+
     def on_batch_acknowledged(self, *, sent_at: float) -> None:
         """See `CommitterCallbacks`."""
         self._election.renew_lease(sent_at)
@@ -413,7 +428,8 @@ class ElectionDriver:
 
         After a claim the limit is higher, so that a short outage of the log does not make the claim useless.
         """
-        return 2 * self._lease_seconds if self.view.role is Role.CANDIDATE else ELIGIBLE_LAG_SECONDS
+        nearby_seconds = 2 * self._lease_seconds if self.view.role is Role.CANDIDATE else ELIGIBLE_LAG_SECONDS
+        return nearby_seconds + self._distance.extra_seconds
 
     def _rank_standbys(self) -> Sequence[str]:
         """Return the eligible peers, and announce the first ones as the standbys.
@@ -543,9 +559,10 @@ class ElectionDriver:
         except (ReplicaError, OSError, TimeoutError):
             return None
 
-    async def _catch_up(self, timeout_seconds: float) -> bool:
+    async def _catch_up(self, nearby_seconds: float) -> bool:
         """Wait until the map has reached the log's end. Return whether it has, in time."""
         waiters = self._state.offset_waiters
+        timeout_seconds = min(nearby_seconds + self._distance.extra_seconds, PATIENT_LOG_TIMEOUT_SECONDS)
         try:
             async with asyncio.timeout(timeout_seconds):
                 await waiters.wait(await self._follower.ask_end() - 1, timeout_seconds=timeout_seconds)

@@ -26,13 +26,14 @@ from sharedlogkv_replica.errors import ReplicaError
 
 STANDBY_SECONDS: Final = 0.5
 LEADER_SECONDS: Final = 0.75
-"""A writer needs up to 0.4 s longer than Kafka to find the partition's new leader."""
+"""A writer needs up to 0.4 s longer than Kafka to find the partition's new leader. Both limits grow with the
+distance from the log."""
 
 _TICKS: Final = 3  # after a stall of this process, the log's answer may still be unread at the first one
 
 
-async def is_cut_off(append: "asyncio.Future[None]", ask_end: Callable[[], Awaitable[object]]) -> bool:
-    """Return True if neither the append in flight nor a new question to the log ends within `LEADER_SECONDS`."""
+async def is_cut_off(append: "asyncio.Future[None]", ask_end: Callable[[], Awaitable[object]], seconds: float) -> bool:
+    """Return True if neither the append in flight nor a new question to the log ends within `seconds`."""
 
     async def ask() -> None:
         with contextlib.suppress(ReplicaError):  # a refusal is an answer
@@ -41,7 +42,7 @@ async def is_cut_off(append: "asyncio.Future[None]", ask_end: Callable[[], Await
     question = asyncio.create_task(ask(), name="cut-off-question")
     try:
         for _ in range(_TICKS):
-            await asyncio.wait([append, question], timeout=LEADER_SECONDS / _TICKS, return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait([append, question], timeout=seconds / _TICKS, return_when=asyncio.FIRST_COMPLETED)
             if append.done() or question.done():
                 return False
     finally:

@@ -14,7 +14,7 @@ from sharedlogkv_replica.aio.completion import CompletionQueue
 from sharedlogkv_replica.core.lease.leases import Leases
 from sharedlogkv_replica.core.writes.transactions import CheckpointLease, ExpireLease, Transaction
 from sharedlogkv_replica.errors import ReplicaError, TransactionTooLarge
-from sharedlogkv_replica.replication.commit.committer import APPEND_TIMEOUT_SECONDS, Committer
+from sharedlogkv_replica.replication.commit.committer import Committer
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
 
 logger = logging.getLogger(__name__)
@@ -59,7 +59,7 @@ async def _carry_out(
     operations: list[ExpireLease | CheckpointLease], committer: Committer, completions: CompletionQueue
 ) -> None:
     """Carry out each operation as a transaction. After a failure, the timers return its lease again."""
-    deadline = asyncio.get_running_loop().time() + APPEND_TIMEOUT_SECONDS
+    deadline = asyncio.get_running_loop().time() + committer.append_timeout_seconds
     writes = [PendingWrite(Transaction((operation,)), deadline, completions) for operation in operations]
     for pending in writes:
         committer.queue.submit(pending)

@@ -8,7 +8,6 @@ from typing import Final
 from sharedlogkv_replica.core.control_records import Term
 from sharedlogkv_replica.core.records import Offset
 from sharedlogkv_replica.errors import ReplicaError
-from sharedlogkv_replica.replication.commit.committer import APPEND_TIMEOUT_SECONDS
 from sharedlogkv_replica.replication.commit.leader_committer import LeaderCommitter
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
 from sharedlogkv_replica.replication.commit.write_stopper import find_stop_error
@@ -47,16 +46,21 @@ class LocalLeader:
 
         The lease must hold when the read arrives, and may have ended when the answer is sent. So a batch that was sent
         after the arrival is enough, even if its acknowledgement takes longer than a read lease.
+
+        The read need not see this batch (Ongaro, section 6.4). On a far log, this saves a follower a round trip.
         """
         self._state.load.book_to(WRITES)
         driver = self._election_driver
         if not driver.long_lease_holds():
             return None
-        arrived_at = driver.now()
+        arrived_at, term = driver.now(), self._committer.term
         await self._wait_for_batch_in_flight()
+        index = self._find_read_index()
         if not driver.read_lease_holds(arrived_at):
             await self._renew_lease()
-        return self._find_read_index() if driver.read_lease_holds(arrived_at) else None
+            if not driver.is_log_far or self._committer.term != term:
+                index = self._find_read_index()
+        return index if driver.read_lease_holds(arrived_at) else None
 
     async def _wait_for_batch_in_flight(self) -> None:
         if self._committer.in_flight is not None:
@@ -73,7 +77,7 @@ class LocalLeader:
         self._committer.send_heartbeat(term)
         next_offset = self._find_read_index() + 1
         with contextlib.suppress(ReplicaError):
-            await self._state.offset_waiters.wait(next_offset, timeout_seconds=APPEND_TIMEOUT_SECONDS)
+            await self._state.offset_waiters.wait(next_offset, timeout_seconds=self._committer.append_timeout_seconds)
             await self._wait_for_batch_in_flight()  # the reader may be faster than the acknowledgement
 
     def is_latest(self) -> bool:

@@ -10,13 +10,13 @@ from typing import Final, TypeAlias
 
 from sharedlogkv_replica.core.control_records import BatchHeader, Claim, ControlRecord, DifferenceReport
 from sharedlogkv_replica.errors import PeerRefused, ReplicaError
-from sharedlogkv_replica.replication.commit.plain_committer import BARRIER_TIMEOUT_SECONDS, PlainCommitter
+from sharedlogkv_replica.replication.commit.plain_committer import PlainCommitter
 from sharedlogkv_replica.replication.follow.follower import Follower
 from sharedlogkv_replica.replication.leadership.leader import MapSummary
 
 MAX_ADDRESSES: Final = 8
 REVISION_SECONDS: Final = 0.5
-"""Time for the peers to tell their revisions. A claim may wait for it."""
+"""Time for the peers to tell their revisions. A claim may wait for it. Peers answer without asking the log."""
 
 AskPeer: TypeAlias = Callable[[str], Awaitable[MapSummary | None]]
 """Returns the summary of the peer at an address; None if no replica of this log runs there. Raises `PeerRefused` if
@@ -75,7 +75,7 @@ class PeerPoll:
         if revision > state.parts.revisions.revision:
             try:
                 await state.offset_waiters.wait(
-                    await self._committer.barrier(), timeout_seconds=BARRIER_TIMEOUT_SECONDS
+                    await self._committer.barrier(), timeout_seconds=self._committer.barrier_timeout_seconds
                 )
             except ReplicaError:
                 return False

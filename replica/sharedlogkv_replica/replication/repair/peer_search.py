@@ -9,24 +9,27 @@ from typing import Final
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.control_records import RepairStage
+from sharedlogkv_replica.core.health.distance import Distance
 from sharedlogkv_replica.replication.leadership.peer_poll import Answers, PeerPoll
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
 
 STEP_SECONDS: Final = 0.25
 POLL_SECONDS: Final = 5.0
 ANSWER_SECONDS: Final = 2.0
-"""Time for the peers to answer a poll, and to answer this replica's report with their own."""
+"""Time for the peers to answer a poll, and to answer this replica's report with their own. The second wait grows
+with the distance from the log."""
 REPORT_SECONDS: Final = 10.0
-"""Longest wait for this replica's own report, which the log may refuse."""
+"""Longest wait for this replica's own report, which the log may refuse. The search goes on afterwards."""
 
 
 class PeerSearch:
     """Keeps `Evidence.has_complete_peer` up to date for the replica `name`."""
 
-    def __init__(self, name: str, state: AppliedState, poll: PeerPoll) -> None:
+    def __init__(self, name: str, state: AppliedState, poll: PeerPoll, distance: Distance) -> None:
         self._name = name
         self._state = state
         self._poll = poll
+        self._distance = distance
 
     async def run(self) -> None:
         """Search whenever the verdict depends on it, until cancelled."""
@@ -46,7 +49,7 @@ class PeerSearch:
                 polled_position, poll_at = state.position, clock.monotonic() + POLL_SECONDS
                 answers = await self._poll.ask_all(timeout_seconds=ANSWER_SECONDS)
             if (state.difference_reports.find_offset(self._name) or -1) >= began_at:
-                alone_from = min(alone_from, clock.monotonic() + ANSWER_SECONDS)
+                alone_from = min(alone_from, clock.monotonic() + ANSWER_SECONDS + self._distance.extra_seconds)
             is_found = self._has_complete_peer(answers, polled_position)
             if is_found or clock.monotonic() >= alone_from:
                 evidence.has_complete_peer = is_found

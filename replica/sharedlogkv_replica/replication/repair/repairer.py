@@ -96,7 +96,7 @@ class Repairer:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._drop_at_once(), name="map-drops")
             if self._committer is not None and self._leader_mode is not None:
-                search = PeerSearch(self._name, self._state, self._leader_mode.peer_poll)
+                search = PeerSearch(self._name, self._state, self._leader_mode.peer_poll, self._follower.distance)
                 tasks.create_task(search.run(), name="peer-search")
                 tasks.create_task(self._take_turns(self._committer, self._leader_mode), name="turns")
 

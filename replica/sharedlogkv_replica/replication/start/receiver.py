@@ -30,7 +30,7 @@ MIN_REST_BYTES: Final = 64 * 1024
 """A snapshot may be larger than its estimate."""
 
 DIGEST_SECONDS: Final = 6.0
-"""Time for the first digest after the snapshot. It is enough for a failover."""
+"""Time for the first digest after the snapshot. It is enough for a failover. A replay is the last resort."""
 DIGEST_SECONDS_PER_KEY: Final = 5e-6
 """A large map is worth a longer wait: about the time of its replay."""
 

@@ -26,6 +26,7 @@ from sharedlogkv_replica.log.base import SharedLog
 TAIL_OFFSETS: Final = 256
 """Under load, these records may have no digest. But then the next one comes soon, and large values are not read."""
 SEARCH_SECONDS: Final = 5.0
+"""Enough for a new connection to another continent. Afterwards, the replica replays the log, which has no limit."""
 HEARTBEAT_MS: Final = 1500
 """A leader with the default lease appends a batch within this time."""
 DIGEST_MS: Final = 500
