@@ -277,7 +277,9 @@ spec:
                           message: >-
                             awsIam, google, serviceAccountToken, oauth and extensions work with the mechanism
                             OAUTHBEARER, and with no other
-                        - rule: has(self.username) || self.mechanism.lowerAscii() == 'oauthbearer' && !has(self.oauth)
+                        - rule: >-
+                            has(self.username) || self.mechanism.lowerAscii() == 'oauthbearer' &&
+                            (!has(self.oauth) || has(self.oauth.clientAssertion))
                           fieldPath: .username
                           reason: FieldValueRequired
                           message: set the Kafka user, or with sasl.oauth the client id
@@ -306,7 +308,7 @@ spec:
                             oauthbearer, Plain, Scram-sha-256, Scram-sha-512, Oauthbearer]
                         username:
                           type: string
-                          description: Name of the Kafka user. With oauth, the client id.
+                          description: Name of the Kafka user. With oauth, the client id; optional with an assertion.
                           maxLength: 255
                           pattern: ^[!-~]([ -~]*[!-~])?$
                         passwordSecretRef:
@@ -335,6 +337,13 @@ spec:
                                     (self.contains(':/') ? self : 'https://' + self)
                                     .matches('^https://[][A-Za-z0-9.:-]+(/[-A-Za-z0-9._~%/?=&:@+,]*)?$')
                                   message: tokenUrl must be an https URL without a user, a password or a fragment
+                            audience:
+                              type: string
+                              description: >-
+                                Audience to ask for, which Auth0 needs. Replicas of an image without
+                                --kafka-oauth-audience ask for none.
+                              maxLength: 1024
+                              pattern: ^[!-~]([ -~]*[!-~])?$
                             scope:
                               type: string
                               description: Scopes to ask for, separated by spaces.

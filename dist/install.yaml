@@ -1282,6 +1282,12 @@ spec:
                         description: Source of the access tokens for OAUTHBEARER (client
                           credentials grant).
                         properties:
+                          audience:
+                            description: Audience to ask for, which Auth0 needs. Replicas
+                              of an image without --kafka-oauth-audience ask for none.
+                            maxLength: 1024
+                            pattern: ^[!-~]([ -~]*[!-~])?$
+                            type: string
                           caSecretRef:
                             description: Secret with the CA certificates that verify
                               the token endpoint. Defaults to the system's CAs.
@@ -1371,7 +1377,7 @@ spec:
                         type: object
                       username:
                         description: Name of the Kafka user. With oauth, the client
-                          id.
+                          id; optional with an assertion.
                         maxLength: 255
                         pattern: ^[!-~]([ -~]*[!-~])?$
                         type: string
@@ -1393,7 +1399,7 @@ spec:
                       message: set the Kafka user, or with sasl.oauth the client id
                       reason: FieldValueRequired
                       rule: has(self.username) || self.mechanism.lowerAscii() == 'oauthbearer'
-                        && !has(self.oauth)
+                        && (!has(self.oauth) || has(self.oauth.clientAssertion))
                     - fieldPath: .passwordSecretRef
                       message: name the Secret with the password, or with sasl.oauth
                         the client secret
@@ -1462,7 +1468,17 @@ spec:
                         required:
                         - name
                         type: object
+                      trustReplacedCAs:
+                        description: Also trusts entries such as ca-2027-01-31T10-00-00Z.crt
+                          in the Secret of caSecretRef, where Strimzi keeps a CA while
+                          it replaces it. The replicas then mount the whole Secret,
+                          so it must not have the CA's private key. Defaults to false.
+                        type: boolean
                     type: object
+                    x-kubernetes-validations:
+                    - message: trustReplacedCAs needs caSecretRef
+                      rule: '!has(self.trustReplacedCAs) || !self.trustReplacedCAs
+                        || has(self.caSecretRef)'
                 required:
                 - bootstrapServers
                 type: object

@@ -312,6 +312,7 @@ class Config:
     )
     kafka_oauth_token_url: str | None = declare("", _https_url, "https URL of the token endpoint for OAUTHBEARER")
     kafka_oauth_scope: str | None = declare("", _text, "scope of the access tokens")
+    kafka_oauth_audience: str | None = declare("", _text, "audience of the access tokens, if the endpoint needs it")
     kafka_oauth_ca_file: Path | None = declare(
         "", _file, "PEM file of the token endpoint's CAs; the system's CAs unless given"
     )
@@ -364,7 +365,10 @@ class Config:
         url, assertion_file = self.kafka_oauth_token_url, self.kafka_oauth_client_assertion_file
         if assertion_file and not url:
             raise ConfigError("--kafka-oauth-client-assertion-file needs --kafka-oauth-token-url")
-        endpoint = TokenEndpoint(url, self.kafka_oauth_scope, self.kafka_oauth_ca_file, assertion_file) if url else None
+        scope, audience = self.kafka_oauth_scope, self.kafka_oauth_audience
+        if audience and not url:
+            raise ConfigError("--kafka-oauth-audience needs --kafka-oauth-token-url")
+        endpoint = TokenEndpoint(url, scope, self.kafka_oauth_ca_file, assertion_file, audience) if url else None
         return KafkaSecurity(
             tls=self.kafka_tls,
             ca_file=self.kafka_ca_file,

@@ -154,8 +154,8 @@ async def test_an_answer_that_never_ends_is_cut_off() -> None:
         thread = threading.Thread(target=answer_slowly)
         thread.start()
         try:
-            with pytest.raises(EndpointUnavailable, match="TimeoutError"):
-                oauth.request_token(login.OAuthClient(url, "a", login.ClientSecret("b"), ca=authority.pem), str, 0.5)
+            with pytest.raises(EndpointUnavailable, match=r"TimeoutError|gets no answer"):
+                oauth.request_token(login.OAuthClient(url, "a", login.ClientSecret("b"), ca=authority.pem), str, 0.3)
         finally:
             stop.set()
             thread.join()
@@ -205,7 +205,7 @@ async def test_the_operator_names_the_setting_for_an_untrusted_endpoint(server: 
 @pytest.mark.parametrize(
     ("scheme", "ca", "seconds", "words"),
     [
-        ("https", None, 0.1, "TimeoutError"),
+        ("https", None, 0.1, "has not answered yet"),
         ("http", None, 60, "does not use https"),
         ("https", "x", 60, "no certificate"),
     ],

@@ -21,10 +21,12 @@ from google.auth.transport.requests import Request
 
 from sharedlogkv.kafka import aws_iam, google_iam
 from sharedlogkv.kafka.ambient import PRINCIPAL_VARIABLE, AmbientCredentials
+from sharedlogkv.kafka.endpoint import Endpoint
 from sharedlogkv.kafka.errors import ClientRefused, EndpointUnavailable, NoIdentity, NoToken
 from sharedlogkv.kafka.login import AwsIam, Google, OAuthClient, SignedAssertion, TokenOrigin
 from sharedlogkv.kafka.tokens import create_token_source
 from sharedlogkv_replica.config import parse_config
+from tests.support.host_names import resolve_names
 from tests.support.log.cloud_tokens import EMAIL, POOL, PROVIDER, ROLE, CloudTokens, cloud_tokens
 from tests.support.log.token_server import CLIENT_ID, SCOPE, build_response, sign_token, token_server
 
@@ -45,9 +47,9 @@ def cloud(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[CloudToke
     """The token services, for a process that has no credentials and can resolve no other host."""
     resolve = socket.getaddrinfo
 
-    def resolve_loopback(host: str, *arguments: int) -> object:
+    def resolve_loopback(host: str, *arguments: int, **options: int) -> object:
         assert host == "127.0.0.1"
-        return resolve(host, *arguments)
+        return resolve(host, *arguments, **options)
 
     monkeypatch.setattr(socket, "getaddrinfo", resolve_loopback)
     for name in list(os.environ):
@@ -224,6 +226,33 @@ async def test_ambient_keys_assume_a_role_or_say_why_not(cloud: CloudTokens) -> 
     cloud.raw_response = build_response(503, PRIVATE)
     with pytest.raises(EndpointUnavailable, match=r"^AWS does not answer \(ResponseParserError\)$"):
         await get_as_replica(f"--kafka-aws-role-arn={ROLE}")
+
+
+@pytest.mark.usefixtures("ambient_keys")
+@pytest.mark.parametrize("flag", [f"--kafka-aws-role-arn={ROLE}", "--kafka-sasl-provider=google"])
+async def test_the_clouds_libraries_name_the_failed_step(flag: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    resolve_names(monkeypatch, {})
+    with pytest.raises(EndpointUnavailable, match="the DNS look-up has failed"):
+        await get_as_replica(flag)
+
+
+@pytest.mark.usefixtures("cloud")
+@pytest.mark.parametrize(
+    ("region", "sts_region", "variable", "host"),
+    [
+        ("eusc-de-east-1", None, "AWS_PROFILE", "sts.eusc-de-east-1.amazonaws.eu"),
+        ("eu-west-1", "us-east-2", "AWS_USE_FIPS_ENDPOINT", "sts-fips.us-east-2.amazonaws.com"),
+        ("eu-west-1", None, "AWS_USE_DUALSTACK_ENDPOINT", "sts.eu-west-1.api.aws"),
+    ],
+)
+async def test_the_sdk_chooses_the_host_of_sts(
+    region: str, sts_region: str | None, variable: str, host: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.delenv("AWS_ENDPOINT_URL_STS")
+    monkeypatch.setenv(variable, "true")
+    monkeypatch.setattr(Endpoint, "post", lambda *_: b"")
+    with pytest.raises(NoToken, match=f"AWS STS at https://{host} answers without"):
+        await get_as_operator(AwsIam(region, ROLE, sts_region=sts_region))
 
 
 async def test_an_ambient_role_keeps_its_session_name_and_limits_the_token(

@@ -157,6 +157,8 @@ def test_the_replica_takes_the_identities_that_the_operator_gives() -> None:
     assert (direct.token_file, direct.sasl_extensions) == (token, (("pool", "p-1,p-2"), ("zone", "z")))
     asserted = parse(username="shop", oauth={"tokenUrl": "https://login", "clientAssertion": {"audience": "login"}})
     assert asserted.token_endpoint.assertion_file == token
+    nameless = parse(oauth={"tokenUrl": "https://login", "audience": "kafka", "clientAssertion": {"audience": "login"}})
+    assert (nameless.sasl_username, nameless.token_endpoint.audience) == (None, "kafka")
 
 
 def test_a_mounted_properties_file_may_not_use_the_identity_of_the_node() -> None:

@@ -30,19 +30,17 @@ class AccessTokens:
             lambda: origin,
             bootstrap_servers=bootstrap_servers,
             read_identity_token=None if identity_token is None else lambda: identity_token,
-            timeout_seconds=request_seconds,
             clock=clock,
         )
 
     async def get(self) -> str:
-        """Return a valid token.
+        """Return a valid token. A request that outlasts `request_seconds` goes on, and serves the next call.
 
         Raises:
             TokenRefused, TokenUnavailable: the last request has failed, and there is no valid token.
         """
         try:
-            async with asyncio.timeout(self._request_seconds):  # The request's own timeout does not cover DNS.
-                return await self._source.get(awaits_retry=True)
+            return await self._wait_for_token()
         except UnusableFile as error:
             raise TokenRefused(str(error), reason=Reason.SECRET_INVALID) from error
         except EndpointUnavailable as error:
@@ -51,6 +49,13 @@ class AccessTokens:
             raise TokenRefused(f"{error}{_advise(self._origin, error)}", reason=Reason.KAFKA_LOGIN_FAILED) from error
         except OSError as error:
             raise TokenUnavailable(f"{_name_service(self._origin)} does not answer ({type(error).__name__})") from error
+
+    async def _wait_for_token(self) -> str:
+        try:
+            async with asyncio.timeout(self._request_seconds):
+                return await self._source.get(awaits_retry=True)
+        except TimeoutError:
+            raise self._source.explain_wait(_name_service(self._origin)).with_traceback(None) from None
 
 
 def _name_service(origin: TokenOrigin) -> str:
@@ -68,9 +73,12 @@ def _advise(origin: TokenOrigin, error: NoToken) -> str:
         case OAuthClient(), EndpointUntrusted():
             return "; check the token endpoint's CA, as in kafka.sasl.oauth.caSecretRef"
         case OAuthClient(credential=ClientSecret()), ClientRefused():
-            return "; check the client id, the scope and the client secret"
+            return "; check the client id, the scope, the audience and the client secret"
         case OAuthClient(), ClientRefused():
-            return "; check the client id and the scope, and that the endpoint trusts the client assertion"
+            return (
+                "; check the client id (some endpoints want none), the scope and the audience, "
+                "and that the endpoint trusts the client assertion"
+            )
         case OAuthClient(), _:
             return "; check the token endpoint's URL, as in kafka.sasl.oauth.tokenUrl"
         case _:

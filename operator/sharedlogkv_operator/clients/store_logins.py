@@ -9,6 +9,7 @@ from sharedlogkv.inputs.addresses import parse_brokers
 from sharedlogkv.inputs.files import Content, UnusableFile
 from sharedlogkv.kafka.login import AwsIam, Google, OAuthBearer
 from sharedlogkv.kafka.properties import ClientProperties, base_name, parse_client_properties
+from sharedlogkv.kafka.replaced_cas import add_replaced, list_replaced
 from sharedlogkv_operator.clients.identity_tokens import IdentityTokens, StoreIdentity
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core.access.store_secrets import parse_entries
@@ -92,7 +93,9 @@ def _parse_login(secret: JsonObject | None, source: PropertiesFile, bootstrap_se
         key = base_name(path)
         if (data := entries.get(key)) is None:
             raise UnusableFile(f"the Secret {source.name} has no entry {key}")
-        return Content(str(SecretKey(source.name, key)), data)
+        replaced = [read(name) for name in list_replaced(key, entries)]
+        # Advice uses the name in commands. Each message begins with the Secret's name.
+        return add_replaced(Content(key, data), replaced)
 
     try:
         properties = parse_client_properties(content, read)

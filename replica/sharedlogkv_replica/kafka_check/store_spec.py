@@ -141,15 +141,16 @@ def _plan_tokens(plan: StoreLogin, target: Target, sasl: OAuthBearer) -> dict[st
 
 
 def _plan_oauth(plan: StoreLogin, target: Target, client: OAuthClient) -> dict[str, object]:
-    oauth: dict[str, object] = {"tokenUrl": client.token_url, **({"scope": client.scope} if client.scope else {})}
+    fields = {"tokenUrl": client.token_url, "scope": client.scope, "audience": client.audience}
+    oauth: dict[str, object] = {name: value for name, value in fields.items() if value}
     if (endpoint := target.security.token_endpoint) and endpoint.ca_file:
         plan.entries["oauth-ca.crt"] = endpoint.ca_file
         oauth["caSecretRef"] = {"name": SECRET, "key": "oauth-ca.crt"}
-    username = client.client_id or Unconfirmed("CLIENT_ID", "the id of the OAuth client")
+    username = {"username": client.client_id} if client.client_id else {}
     if isinstance(client.credential, ClientSecret):
-        return {"username": username, **_plan_password(plan, target), "oauth": oauth}
+        return {**username, **_plan_password(plan, target), "oauth": oauth}
     oauth["clientAssertion"] = _plan_unknown_audience(plan, "the token endpoint")
-    return {"username": username, "oauth": oauth}
+    return {**username, "oauth": oauth}
 
 
 def _plan_unknown_audience(plan: StoreLogin, receiver: str) -> dict[str, object]:

@@ -47,15 +47,22 @@ def parse_issued_token(text: str) -> AccessToken:
     Raises:
         NoIdentity: the text is no token, or the token has expired.
     """
-    lifetime_seconds = DEFAULT_LIFETIME_SECONDS
-    with suppress(*MALFORMED):
-        lifetime_seconds = read_claims(text)["exp"] - time.time()  # type: ignore[operator] # raises TypeError
+    if (lifetime_seconds := read_remaining_seconds(text)) is None:
+        lifetime_seconds = DEFAULT_LIFETIME_SECONDS
     if lifetime_seconds <= 0:
         raise NoIdentity("the given token has expired; check the program that renews it, and this machine's clock")
     try:
         return AccessToken(text, lifetime_seconds, REREAD_SECONDS)
     except ValueError:
         raise NoIdentity("the given token is empty or malformed; give only the token, without JSON or quotes") from None
+
+
+def read_remaining_seconds(text: str) -> float | None:
+    """Return the time until a JWT's claim `exp`, by this machine's clock; None for a token without this claim."""
+    with suppress(*MALFORMED):
+        if isinstance(end := read_claims(text)["exp"], int | float) and math.isfinite(end):
+            return end - time.time()
+    return None
 
 
 def read_claims(text: str) -> Mapping[str, object]:

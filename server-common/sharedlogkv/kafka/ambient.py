@@ -15,6 +15,7 @@ from sharedlogkv.kafka import google_iam
 from sharedlogkv.kafka.access_token import AccessToken
 from sharedlogkv.kafka.errors import ClientRefused, EndpointUnavailable, NoIdentity
 from sharedlogkv.kafka.login import AwsIam, Google
+from sharedlogkv.network.blocking import find_failed_step
 
 if TYPE_CHECKING:
     from botocore.credentials import Credentials
@@ -46,7 +47,7 @@ class AmbientCredentials:
             is_passing = error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0) >= 500
             raise (EndpointUnavailable if is_passing else ClientRefused)(answer) from None
         except (exceptions.ConnectionError, exceptions.HTTPClientError, ResponseParserError) as error:
-            raise EndpointUnavailable(f"AWS does not answer ({type(error).__name__})") from None
+            raise EndpointUnavailable(f"AWS does not answer ({_name_cause(error)})") from None
         except (exceptions.BotoCoreError, RuntimeError) as error:  # the latter is for expired credentials
             raise NoIdentity(
                 f"there are no usable AWS credentials ({type(error).__name__}); "
@@ -67,6 +68,8 @@ class AmbientCredentials:
         from google.auth import exceptions
         from google.auth.transport.requests import Request
 
+        from sharedlogkv.network.sdk_pools import adapt_pools
+
         for name in ("google.auth", "google.oauth2"):  # they log requests and responses
             logging.getLogger(name).setLevel(logging.CRITICAL)
 
@@ -75,7 +78,9 @@ class AmbientCredentials:
                 options.setdefault("timeout", timeout_seconds)
                 return super().__call__(*arguments, **options)  # type: ignore[no-untyped-call] # it has no types
 
-        request = BoundedRequest()
+        request: Any = BoundedRequest()
+        for adapter in request.session.adapters.values():
+            adapter.poolmanager.pool_classes_by_scheme = adapt_pools(adapter.poolmanager.pool_classes_by_scheme)
         credentials: Any  # Each kind has other attributes.
         try:
             credentials, _ = google.auth.default(scopes=[google_iam.SCOPE], request=request)
@@ -87,7 +92,7 @@ class AmbientCredentials:
             ) from None
         except exceptions.GoogleAuthError as error:
             if error.retryable or isinstance(error, exceptions.TransportError):
-                raise EndpointUnavailable(f"Google does not answer ({type(error).__name__})") from None
+                raise EndpointUnavailable(f"Google does not answer ({_name_cause(error)})") from None
             raise ClientRefused(f"Google rejects the default credentials ({type(error).__name__})") from None
         token = AccessToken(credentials.token, credentials.expiry.replace(tzinfo=UTC).timestamp() - time.time())
         if email := login.service_account_email:
@@ -98,15 +103,20 @@ class AmbientCredentials:
         return google_iam.wrap(token, principal)
 
 
+def _name_cause(error: Exception) -> str:
+    return str(find_failed_step(error) or type(error).__name__)
+
+
 def _find_aws_credentials(login: AwsIam, region: str, timeout_seconds: float) -> "Credentials":
     """Return the credentials of the default chain or the profile, or of the role that they assume."""
     from botocore.config import Config
     from botocore.credentials import AssumeRoleCredentialFetcher, DeferredRefreshableCredentials, RefreshableCredentials
     from botocore.exceptions import NoCredentialsError
-    from botocore.session import Session
 
-    session = Session(profile=login.profile)
-    session.set_config_variable("region", session.get_config_variable("region") or region)
+    from sharedlogkv.network.aws_session import AwsSession
+
+    session = AwsSession(profile=login.profile)
+    session.set_config_variable("region", login.sts_region or session.get_config_variable("region") or region)
     limits = Config(connect_timeout=timeout_seconds, read_timeout=timeout_seconds, retries={"total_max_attempts": 1})
     session.set_default_client_config(limits)
     credentials: Credentials | None = session.get_credentials()

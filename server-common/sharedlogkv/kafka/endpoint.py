@@ -3,26 +3,32 @@
 A tenant may choose the URL, and reads the operator's errors. So a request needs verified TLS, uses no proxy, follows no
 redirect, and is limited in time and size. No error quotes the response. The HTTP clients of librdkafka and of the
 clouds' libraries give no control over all of these points.
+
+A connection serves one request, because the next request comes minutes later.
 """
 
 import re
 import socket
 import ssl
 import threading
-import time
 from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from http import HTTPStatus
-from http.client import HTTPException, HTTPSConnection
+from http.client import HTTPS_PORT, HTTPException, HTTPSConnection, InvalidURL
 from typing import Final
 from urllib.parse import quote, urlencode, urlsplit
 
 from sharedlogkv.inputs.files import Content, create_client_context
 from sharedlogkv.kafka.errors import ClientRefused, EndpointUnavailable, EndpointUntrusted, NoToken
+from sharedlogkv.network.blocking import reach_server
+from sharedlogkv.network.steps import StepFailed
 
-REQUEST_SECONDS: Final = 5.0
+SILENCES_PER_RESPONSE: Final = 2
+"""A whole response may take this many timeouts. So an endpoint that sends single bytes can't keep a thread."""
+
 RESPONSE_LIMIT_BYTES: Final = 64 * 1024
+FORM_HEADERS: Final = {"Content-Type": "application/x-www-form-urlencoded"}
 
 _ERROR_CODE: Final = re.compile(
     rb'[">]('
@@ -35,9 +41,17 @@ _ERROR_CODE: Final = re.compile(
 """The only parts of a response that messages quote. AWS sends its passing faults with the status 400."""
 
 
+def encode_form(form: Mapping[str, str | None]) -> str:
+    """Return a body with the fields that are not empty."""
+    return urlencode({name: value for name, value in form.items() if value})
+
+
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """An https URL, its name in messages, and its CAs (None for the CAs of the system)."""
+    """An https URL, its name in messages, and its CAs (None for the CAs of the system).
+
+    `timeout_seconds` limits each handshake, and each silence of the response.
+    """
 
     name: str
     url: str
@@ -47,10 +61,9 @@ class Endpoint:
     def __str__(self) -> str:
         return f"{self.name} {self.url}"
 
-    def post_form(self, form: Mapping[str, str | None], headers: Mapping[str, str] | None = None) -> bytes:
+    def post_form(self, form: Mapping[str, str | None]) -> bytes:
         """Send the fields that are not empty. See `post`."""
-        body = urlencode({name: value for name, value in form.items() if value})
-        return self.post(body, {"Content-Type": "application/x-www-form-urlencoded", **(headers or {})})
+        return self.post(encode_form(form), FORM_HEADERS)
 
     def post(self, body: str, headers: Mapping[str, str]) -> bytes:
         """Return the beginning of a successful response. This blocks.
@@ -63,35 +76,50 @@ class Endpoint:
             raise NoToken(f"{self} does not use https")
         context = create_client_context(self.authorities)
         try:
-            status, response = self._send(body, headers, context)
-        except ssl.SSLCertVerificationError as error:
-            raise EndpointUntrusted(f"{self} has an untrusted certificate: {error.verify_message}") from error
+            return self._send(body, headers, context)
+        except NoToken:
+            raise
+        except StepFailed as error:
+            if isinstance(cause := error.__cause__, ssl.SSLCertVerificationError):
+                raise EndpointUntrusted(f"{self} has an untrusted certificate: {cause.verify_message}") from cause
+            raise EndpointUnavailable(f"{self} does not answer: {error}") from None
         except (OSError, HTTPException, ValueError) as error:
             # The text of the error may quote the response.
             raise EndpointUnavailable(f"{self} does not answer ({type(error).__name__})") from None
+
+    def _require_success(self, status: int, response: bytes) -> bytes:
         if status == HTTPStatus.OK:
             return response
         if status >= HTTPStatus.INTERNAL_SERVER_ERROR or status == HTTPStatus.TOO_MANY_REQUESTS:
-            raise EndpointUnavailable(f"{self} answers {status}")
+            raise EndpointUnavailable(f"{self} answers {status}", http_status=status)
         code = _ERROR_CODE.search(response)
         kind = EndpointUnavailable if code and code["passing"] else ClientRefused
-        raise kind(f"{self} answers {status}" + (f" {code[1].decode()}" if code else ""))
+        raise kind(f"{self} answers {status}" + (f" {code[1].decode()}" if code else ""), http_status=status)
 
-    def _send(self, body: str, headers: Mapping[str, str], context: ssl.SSLContext) -> tuple[int, bytes]:
+    def _send(self, body: str, headers: Mapping[str, str], context: ssl.SSLContext) -> bytes:
         parts = urlsplit(self.url)
         target = quote((parts.path or "/") + (parts.query and f"?{parts.query}"), safe="%/?:@!$&'()*+,;=")
-        deadline = time.monotonic() + self.timeout_seconds
-        with closing(HTTPSConnection(parts.netloc, timeout=self.timeout_seconds, context=context)) as https:
-            https.connect()
-            with _cut_off(https.sock, deadline):
+        if not parts.hostname or parts.username is not None:
+            raise InvalidURL
+
+        def exchange(sock: socket.socket) -> bytes:
+            sock.settimeout(self.timeout_seconds)
+            limit_seconds = self.timeout_seconds * SILENCES_PER_RESPONSE
+            with closing(HTTPSConnection(parts.netloc, context=context)) as https, _cut_off(sock, limit_seconds):
+                https.sock = sock
                 https.request("POST", target, body, dict(headers))
                 with https.getresponse() as response:
-                    return response.status, response.read(RESPONSE_LIMIT_BYTES)
+                    status, content = response.status, response.read(RESPONSE_LIMIT_BYTES)
+            # A second attempt may be refused as the replay of an assertion. As an error, it does not end the first.
+            return self._require_success(status, content)
+
+        port = HTTPS_PORT if parts.port is None else parts.port
+        return reach_server(parts.hostname, port, exchange, context=context, step_seconds=self.timeout_seconds)
 
 
 @contextmanager
-def _cut_off(connection: socket.socket, deadline: float) -> Iterator[None]:
-    """End the block with `TimeoutError` at the deadline. A socket's own timeout begins again with each byte."""
+def _cut_off(connection: socket.socket, seconds: float) -> Iterator[None]:
+    """End the block with `TimeoutError` after this time. A socket's own timeout begins again with each byte."""
     is_late = threading.Event()
 
     def shut_down() -> None:
@@ -100,7 +128,7 @@ def _cut_off(connection: socket.socket, deadline: float) -> Iterator[None]:
             duplicate.shutdown(socket.SHUT_RDWR)
 
     with socket.fromfd(connection.fileno(), connection.family, connection.type) as duplicate:
-        timer = threading.Timer(deadline - time.monotonic(), shut_down)
+        timer = threading.Timer(seconds, shut_down)
         timer.daemon = True
         timer.start()
         try:

@@ -4,6 +4,10 @@
 class NoToken(ConnectionError):
     """The source gives no token. Unless a subclass says otherwise, the URL of its endpoint is wrong."""
 
+    def __init__(self, message: str = "", *, http_status: int | None = None) -> None:
+        super().__init__(message)
+        self.http_status = http_status
+
 
 class EndpointUnavailable(NoToken):
     """The token endpoint is unhealthy or did not answer. Another attempt may succeed."""

@@ -13,7 +13,7 @@ from datetime import datetime
 from typing import Final
 
 from sharedlogkv.kafka.access_token import MALFORMED, AccessToken, read_claims
-from sharedlogkv.kafka.endpoint import Endpoint
+from sharedlogkv.kafka.endpoint import Endpoint, encode_form
 from sharedlogkv.kafka.errors import NoIdentity, NoToken
 from sharedlogkv.kafka.login import Google
 from sharedlogkv.kafka.oauth import send_grant
@@ -45,7 +45,7 @@ def request_token(login: Google, identity_token: str, timeout_seconds: float) ->
         "subject_token": identity_token,
         "subject_token_type": "urn:ietf:params:oauth:token-type:jwt",
     }
-    token = send_grant(Endpoint("Google STS at", f"{origin.rstrip('/')}/v1/token", timeout_seconds), form)
+    token = send_grant(Endpoint("Google STS at", f"{origin.rstrip('/')}/v1/token", timeout_seconds), encode_form(form))
     return wrap(impersonate(token, principal, timeout_seconds) if login.service_account_email else token, principal)
 
 

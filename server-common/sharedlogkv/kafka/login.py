@@ -1,12 +1,15 @@
 """The values that describe a login to Kafka. They hold the contents of files and Secrets, and never a path.
 
 Two logins are equal only if their secrets are equal too. No repr shows a secret. A constructor raises `ValueError` for
-a value that can't work. This module does no IO: `tokens` gets the access tokens, and `librdkafka` configures clients.
+a value that can't work. `tokens` gets the access tokens, and `librdkafka` configures clients.
 """
 
+import enum
 import re
 from dataclasses import dataclass, field
 from typing import ClassVar, Final
+
+from sharedlogkv.network.aws_domains import build_domain_pattern
 
 PASSWORD_MECHANISMS: Final = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
 DEFAULT_CLIENT_ID: Final = "sharedlogkv"
@@ -18,7 +21,6 @@ AWS_AUDIENCE: Final = "sts.amazonaws.com"
 ASSERTION_ALGORITHMS: Final = ("RS256", "ES256")
 
 _AWS_REGION: Final = r"[a-z]{2,4}(?:-[a-z]+)+-[0-9]+"
-_MSK_HOST: Final = re.compile(rf"\.kafka(?:-serverless)?\.({_AWS_REGION})\.(?:amazonaws\.com|api\.aws|on\.aws)\b")
 _GOOGLE_PROVIDER: Final = (
     r"//iam\.googleapis\.com/projects/[0-9]+/locations/[-a-z0-9]+/workloadIdentityPools/[-a-z0-9]+/providers/[-a-z0-9]+"
     r"|identitynamespace:[-.a-z0-9]+:https://[-./:\w]+"
@@ -64,11 +66,22 @@ class GivenToken:
     text: str = field(repr=False)
 
 
+class Encoding(enum.Enum):
+    """The form of the client id, the client secret and the scope in a token request."""
+
+    URL = "URL-encoded"
+    """RFC 6749, section 2.3.1."""
+
+    NONE = "unchanged"
+    """librdkafka, and the default of Kafka's Java client (KIP-1025)."""
+
+
 @dataclass(frozen=True, slots=True)
 class ClientSecret:
-    """The password of an OAuth client."""
+    """The password of an OAuth client. If the endpoint refuses the first of `encodings`, the next is tried."""
 
     text: str = field(repr=False)
+    encodings: tuple[Encoding, ...] = (Encoding.URL,)
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,6 +96,8 @@ class SignedAssertion:
         audience: the claim `aud`. None means the URL of the token endpoint.
         key_id: the header `kid`.
         lifetime_seconds: the time until the claim `exp`.
+        backdating_seconds: the time since the claim `nbf`.
+        thumbprints: the headers `x5t` and `x5t#S256`, as pairs of a name and a value.
     """
 
     key: str = field(repr=False)
@@ -92,6 +107,8 @@ class SignedAssertion:
     audience: str | None = None
     key_id: str | None = None
     lifetime_seconds: int = 300
+    backdating_seconds: int = 60
+    thumbprints: tuple[tuple[str, str], ...] = ()
 
     def __post_init__(self) -> None:
         if self.algorithm not in ASSERTION_ALGORITHMS:
@@ -108,6 +125,9 @@ class OAuthClient:
         credential: a secret, or else a client assertion (RFC 7523, section 2.2).
         scope: the scope to ask for.
         ca: the authorities of the token endpoint as PEM. None trusts the authorities of the system.
+        audience: the audience to ask for. Auth0 needs it.
+        sends_accept_header: False for an endpoint that refuses `Accept: application/json`.
+        lifetime_limit_seconds: a token is renewed as if it ended after this time at the latest.
     """
 
     token_url: str
@@ -115,6 +135,9 @@ class OAuthClient:
     credential: ClientSecret | IdentityToken | GivenToken | SignedAssertion
     scope: str | None = None
     ca: str | None = field(default=None, repr=False)
+    audience: str | None = None
+    sends_accept_header: bool = True
+    lifetime_limit_seconds: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,15 +149,18 @@ class AwsIam:
         role_arn: the role to assume, with the identity token if there is one, and else with ambient credentials.
         session_name: the name of the role's session in AWS's audit log.
         profile: the profile of the ambient credentials.
+        sts_region: the region in which the role is assumed, if it is not the default.
     """
 
     region: str | None = None
     role_arn: str | None = None
     session_name: str = "sharedlogkv"
     profile: str | None = None
+    sts_region: str | None = None
 
     def __post_init__(self) -> None:
         _require(self.region, _AWS_REGION, "an AWS region, such as eu-west-1")
+        _require(self.sts_region, f"{_AWS_REGION}|aws-global", "an AWS region, such as eu-west-1")
         role = r"arn:aws[-a-z]*:iam::[0-9]{12}:role/[!-~]+"
         _require(self.role_arn, role, "the ARN of a role, such as arn:aws:iam::123456789012:role/store")
         _require(self.session_name, r"[-\w+=,.@]{2,64}", "a session name of 2 to 64 letters, digits or _+=,.@-")
@@ -232,7 +258,8 @@ def parse_extensions(text: str) -> tuple[tuple[str, str], ...]:
 
 def find_aws_region(bootstrap_servers: str) -> str | None:
     """Return the region in the host names of MSK's brokers, or None for other names."""
-    found = _MSK_HOST.search(bootstrap_servers.lower())
+    host = rf"\.kafka(?:-[a-z]+)*\.({_AWS_REGION})\.(?:{build_domain_pattern()}|on\.aws|on\.amazonwebservices)\b"
+    found = re.search(host, bootstrap_servers.lower())
     return found[1] if found else None
 
 

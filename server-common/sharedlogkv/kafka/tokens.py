@@ -10,8 +10,7 @@ from typing import Final, NamedTuple, Protocol
 
 from sharedlogkv.kafka import google_iam, oauth
 from sharedlogkv.kafka.access_token import AccessToken, parse_issued_token
-from sharedlogkv.kafka.endpoint import REQUEST_SECONDS
-from sharedlogkv.kafka.errors import NoIdentity, NoToken
+from sharedlogkv.kafka.errors import EndpointUnavailable, NoIdentity, NoToken
 from sharedlogkv.kafka.login import (
     AwsIam,
     GivenToken,
@@ -22,6 +21,8 @@ from sharedlogkv.kafka.login import (
     find_aws_region,
     needs_ambient_credentials,
 )
+from sharedlogkv.network.blocking import report_wait
+from sharedlogkv.network.steps import STEP_SECONDS
 
 logger = logging.getLogger(__name__)
 
@@ -32,7 +33,7 @@ USABLE_RATIO: Final = 0.9
 """The share of its lifetime in which a token is used. The rest is for the login and the request."""
 
 HANG_SECONDS: Final = 30.0
-"""A longer request counts as an outage. No timeout covers a name lookup, or a program that a cloud's library runs."""
+"""A longer request counts as an outage, and goes on. No timeout covers a program that a cloud's library runs."""
 
 UNUSED_SECONDS: Final = 60.0
 """A source that no client has asked for this time has no problem. The login may no longer need tokens."""
@@ -74,6 +75,7 @@ class TokenSource:
         self._asked_at = -math.inf
         self._renewing = threading.Lock()  # only its holder changes the following fields
         self._token = ""
+        self._awaited_step = ""
         self._failure: OSError | None = None
         self._requested_at = self._failing_since = math.inf
         self._has_failed_again = False
@@ -84,7 +86,12 @@ class TokenSource:
         """The reason why there is no valid token; empty if there is one."""
         if self._is_valid() or self._is_unused():
             return ""
-        return str(self._failure or "the token endpoint has not answered yet")
+        return str(self.explain_wait())
+
+    def explain_wait(self, service: str = "the token endpoint") -> OSError:
+        """Return the error for a caller whose time is up: the last failure, or else the step that is slow."""
+        step = self._awaited_step
+        return self._failure or EndpointUnavailable(f"{service} has not answered yet" + (step and f": {step}"))
 
     @property
     def outage(self) -> Outage | None:
@@ -132,6 +139,7 @@ class TokenSource:
 
     def _renew(self) -> None:
         self._requested_at = began = self._clock()
+        report_wait.set(self._note_wait)
         try:
             token = self._request()
             usable_until = began + token.lifetime_seconds * USABLE_RATIO
@@ -151,6 +159,9 @@ class TokenSource:
             self._requested_at = math.inf
             self._renewing.release()
 
+    def _note_wait(self, message: str) -> None:
+        self._awaited_step = message
+
     def _note_failure(self, error: OSError) -> None:
         if str(error) != str(self._failure):
             logger.warning("the request for a Kafka access token has failed", extra={"detail": str(error)})
@@ -165,7 +176,7 @@ def create_token_source(
     bootstrap_servers: str,
     read_identity_token: Callable[[], str] | None = None,
     ambient: Ambient | None = None,
-    timeout_seconds: float = REQUEST_SECONDS,
+    timeout_seconds: float = STEP_SECONDS,
     clock: Callable[[], float] = time.monotonic,
 ) -> TokenSource:
     """Return the source of a login's tokens. Each renewal calls the functions in its thread; they may raise `OSError`.
@@ -176,9 +187,10 @@ def create_token_source(
         read_identity_token: returns the current `IdentityToken`. If this token goes to the brokers as it is, the
             function is called every few seconds.
         ambient: the credentials of the process. Without them, a login that needs them fails with `NoIdentity`.
-        timeout_seconds: the limit of each request to an endpoint.
+        timeout_seconds: the limit of each handshake with an endpoint, and of its silence.
         clock: returns the time in seconds.
     """
+    encoding = oauth.EncodingChoice()
 
     def read_identity() -> AccessToken:
         if read_identity_token is None:
@@ -199,7 +211,7 @@ def create_token_source(
             case GivenToken(text):
                 return parse_issued_token(text)
             case OAuthClient():
-                return oauth.request_token(origin, lambda: read_identity().text, timeout_seconds)
+                return oauth.request_token(origin, lambda: read_identity().text, timeout_seconds, encoding)
             case Google() if is_ambient:
                 credentials = require_ambient("Google", "a workload identity provider")
                 return credentials.request_google_token(origin, timeout_seconds)

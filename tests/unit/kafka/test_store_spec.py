@@ -96,7 +96,8 @@ def list_marked(output: str) -> list[str]:
         ),
         "kafka --kafka-sasl-mechanism=SCRAM-SHA-512 --kafka-sasl-username=no --kafka-sasl-password-file='my secret'",
         (
-            f"{OAUTH} --kafka-oauth-token-url=login.example/t --kafka-oauth-scope='a b' --kafka-oauth-ca-file=ca.pem "
+            f"{OAUTH} --kafka-oauth-token-url=login.example/t --kafka-oauth-audience=urn:kafka "
+            "--kafka-oauth-scope='a b' --kafka-oauth-ca-file=ca.pem "
             "--kafka-sasl-username=0123 --kafka-sasl-password-file='my secret' --kafka-sasl-extensions=pool=p-1"
         ),
     ],
@@ -147,7 +148,7 @@ def test_a_properties_file_goes_into_a_secret_with_the_files_that_it_names(valid
         (f"{OAUTH} --kafka-token-file=token", ["audience"], "AUDIENCE"),
         (
             f"{OAUTH} --kafka-oauth-token-url=login.example --kafka-oauth-client-assertion-file=token",
-            ["username", "audience"],
+            ["audience"],
             "AUDIENCE",
         ),
     ],

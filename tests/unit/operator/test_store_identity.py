@@ -237,6 +237,13 @@ async def test_slow_files_of_a_namespace_occupy_only_one_pass(monkeypatch: pytes
     assert await slow == await logins.read(ours, fresh=False) == login
 
 
+async def test_the_command_that_converts_a_java_key_store_names_its_file() -> None:
+    world, text = World(), b"security.protocol=SSL\nssl.truststore.location=/opt/t.jks\n"
+    world.change_secret("file", {"client.properties": text, "t.jks": bytes.fromhex("feedfeed")})
+    with pytest.raises(KafkaRefused, match=r"of the Secret file.* -srckeystore t\.jks -destkeystore t\.jks\.p12 "):
+        await store_logins.StoreLogins(world.kube).read(build_resource(spec=PROPERTIES), fresh=False)
+
+
 async def test_a_rotated_file_changes_the_login_and_no_pod() -> None:
     world = await start_with_file(PLAIN.format("hush"))
     before = pod_of(world)

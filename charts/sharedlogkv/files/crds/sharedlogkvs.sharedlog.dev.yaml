@@ -207,6 +207,9 @@ spec:
                       description: >-
                         Enables TLS, and verifies the certificates and host names of the brokers. Set it to {} to trust
                         the system's certificate authorities (CAs). If unset, connections are not encrypted.
+                      x-kubernetes-validations:
+                        - rule: "!has(self.trustReplacedCAs) || !self.trustReplacedCAs || has(self.caSecretRef)"
+                          message: trustReplacedCAs needs caSecretRef
                       properties:
                         caSecretRef:
                           type: object
@@ -225,6 +228,12 @@ spec:
                               default: ca.crt
                               maxLength: 253
                               pattern: &secretEntry ^[-._a-zA-Z0-9]+$
+                        trustReplacedCAs:
+                          type: boolean
+                          description: >-
+                            Also trusts entries such as ca-2027-01-31T10-00-00Z.crt in the Secret of caSecretRef, where
+                            Strimzi keeps a CA while it replaces it. The replicas then mount the whole Secret, so it must
+                            not have the CA's private key. Defaults to false.
                         clientCertificateSecretRef:
                           type: object
                           description: >-
@@ -268,7 +277,9 @@ spec:
                           message: >-
                             awsIam, google, serviceAccountToken, oauth and extensions work with the mechanism
                             OAUTHBEARER, and with no other
-                        - rule: has(self.username) || self.mechanism.lowerAscii() == 'oauthbearer' && !has(self.oauth)
+                        - rule: >-
+                            has(self.username) || self.mechanism.lowerAscii() == 'oauthbearer' &&
+                            (!has(self.oauth) || has(self.oauth.clientAssertion))
                           fieldPath: .username
                           reason: FieldValueRequired
                           message: set the Kafka user, or with sasl.oauth the client id
@@ -297,7 +308,7 @@ spec:
                             oauthbearer, Plain, Scram-sha-256, Scram-sha-512, Oauthbearer]
                         username:
                           type: string
-                          description: Name of the Kafka user. With oauth, the client id.
+                          description: Name of the Kafka user. With oauth, the client id; optional with an assertion.
                           maxLength: 255
                           pattern: ^[!-~]([ -~]*[!-~])?$
                         passwordSecretRef:
@@ -326,6 +337,13 @@ spec:
                                     (self.contains(':/') ? self : 'https://' + self)
                                     .matches('^https://[][A-Za-z0-9.:-]+(/[-A-Za-z0-9._~%/?=&:@+,]*)?$')
                                   message: tokenUrl must be an https URL without a user, a password or a fragment
+                            audience:
+                              type: string
+                              description: >-
+                                Audience to ask for, which Auth0 needs. Replicas of an image without
+                                --kafka-oauth-audience ask for none.
+                              maxLength: 1024
+                              pattern: ^[!-~]([ -~]*[!-~])?$
                             scope:
                               type: string
                               description: Scopes to ask for, separated by spaces.

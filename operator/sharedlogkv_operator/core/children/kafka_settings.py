@@ -74,6 +74,7 @@ def _build_sasl_variables(sasl: Sasl) -> dict[str, str | None]:
     if oauth := sasl.oauth:
         values |= {constants.ENV_KAFKA_OAUTH_TOKEN_URL: oauth.token_url, constants.ENV_KAFKA_OAUTH_SCOPE: oauth.scope}
         values[constants.ENV_KAFKA_OAUTH_CLIENT_ASSERTION_FILE] = TOKEN_FILE if oauth.client_assertion else None
+        values[constants.ENV_KAFKA_OAUTH_AUDIENCE] = oauth.audience
     if aws := sasl.aws_iam:
         values |= {constants.ENV_KAFKA_AWS_ROLE_ARN: aws.role_arn, constants.ENV_KAFKA_AWS_REGION: aws.region}
     if google := sasl.google:
@@ -153,7 +154,8 @@ def _read_service_account(deployment: JsonObject) -> str | None:
 def _parse_sasl(variables: Mapping[str, str], files: Mapping[str, SecretKey], token: TokenAudience | None) -> Sasl:
     oauth = aws = google = None
     if token_url := variables.get(constants.ENV_KAFKA_OAUTH_TOKEN_URL):
-        oauth = OAuth(token_url, variables.get(constants.ENV_KAFKA_OAUTH_SCOPE), files.get(OAUTH_CA), token)
+        audience = variables.get(constants.ENV_KAFKA_OAUTH_AUDIENCE)
+        oauth = OAuth(token_url, variables.get(constants.ENV_KAFKA_OAUTH_SCOPE), files.get(OAUTH_CA), token, audience)
     if role_arn := variables.get(constants.ENV_KAFKA_AWS_ROLE_ARN):
         aws = AwsIam(role_arn, variables.get(constants.ENV_KAFKA_AWS_REGION))
     if provider := variables.get(constants.ENV_KAFKA_GOOGLE_WORKLOAD_IDENTITY_PROVIDER):

@@ -126,7 +126,7 @@ def _build_token_origin(sasl: Sasl, texts: Mapping[str, str], bootstrap_servers:
         return Google(google.workload_identity_provider, google.service_account_email)
     if (oauth := sasl.oauth) and (oauth.client_assertion or PASSWORD in texts):
         credential = IdentityToken() if oauth.client_assertion else ClientSecret(texts[PASSWORD])
-        return OAuthClient(oauth.token_url, sasl.username, credential, oauth.scope, texts.get(OAUTH_CA))
+        return OAuthClient(oauth.token_url, sasl.username, credential, oauth.scope, texts.get(OAUTH_CA), oauth.audience)
     if sasl.service_account_token:
         return IdentityToken()
     raise ValueError("it has no credentials that this release knows; upgrade the CRD and the operator")

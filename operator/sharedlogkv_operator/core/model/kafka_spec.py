@@ -85,6 +85,7 @@ class OAuth(ApiStruct, frozen=True):
     scope: str | None = None
     ca_secret_ref: SecretKey | None = None
     client_assertion: TokenAudience | None = None
+    audience: str | None = None
 
 
 class Sasl(ApiStruct, frozen=True):

@@ -62,7 +62,12 @@ _RULES: Final = (
         r"urn:ietf:params:oauth:client-assertion-type:jwt-bearer|",
         "is not supported: a client assertion must be a JWT",
     ),
-    _Rule(r"oauth\.audience", r"", "is not supported; let the client or its scope imply the audience"),
+    _Rule(
+        r"awsMskRegionProvider",
+        r"",
+        "names Java code that can't run here; remove it: the region comes from the brokers' host names, or from "
+        "--kafka-aws-region (kafka.sasl.awsIam.region in a store's spec)",
+    ),
     _Rule(
         r"sasl\.oauthbearer\.metadata\.authentication\.type",
         r"none|",
@@ -77,14 +82,25 @@ _RULES: Final = (
 )
 
 _HARMLESS: Final = re.compile(
-    r"(oauth\.)?ssl\.(protocol|(key|trust)manager\.algorithm|secure\.random\.implementation|client\.auth)"
-    r"|ssl\.ca\.certificate\.stores|sasl\.(enabled\.mechanisms|kerberos\..*|login\.(refresh|retry|connect|read)\..*)"
-    r"|sasl\.oauthbearer\.(config|header\.urlencode|jwt\.validator\.class|(jwks|expected|clock|assertion\.claim)\..*)"
-    r"|(sasl\.oauthbearer|oauth)\..*\.claim(\.name)?"
-    r"|oauth\.(username\..*|fallback\..*|force\..*|.*\.seconds|http\..*|config\.id|enable\.metrics|include\..*|.*\.jwt)"
-    r"|aws(StsRegion|DebugCreds|MaxRetries|MaxBackOffTimeMs|AddDefaultProviders|ShouldUseFips)|serviceName|user_.*"
+    # Only a broker, Kerberos or Windows uses these.
+    r"(oauth\.)?ssl\.client\.auth|ssl\.ca\.certificate\.stores|sasl\.(enabled\.mechanisms|kerberos\..*)"
+    r"|sasl\.oauthbearer\.(jwks|expected|clock)\..*|serviceName|user_.*"
+    # These choose Java's implementation of TLS. Even with ssl.protocol=TLSv1.3, Java accepts TLS 1.2.
+    r"|(oauth\.)?ssl\.(protocol|(key|trust)manager\.algorithm|secure\.random\.implementation)"
+    # Timeouts, retries, renewals, logs and metrics change no request.
+    r"|sasl\.login\.(refresh|retry|connect|read)\..*|oauth\.(.*\.seconds|http\..*|config\.id|enable\.metrics)"
+    r"|aws(DebugCreds|MaxRetries|MaxBackOffTimeMs)"
+    # With these, a client reads its own token. The brokers verify the token, and choose the principal.
+    r"|sasl\.oauthbearer\.jwt\.validator\.class|(sasl\.oauthbearer|oauth)\..*\.claim(\.name)?"
+    r"|oauth\.(username\..*|fallback\..*|force\..*|.*\.jwt)"
+    # librdkafka reads it for unsigned tokens and for metadata services, which `_RULES` refuses.
+    r"|sasl\.oauthbearer\.config"
+    # A role or a profile never falls back to other credentials here. In AWS's library, awsShouldUseFips only leaves
+    # the endpoint to the SDK and its AWS_USE_FIPS_ENDPOINT, which is always so here.
+    r"|aws(AddDefaultProviders|ShouldUseFips)"
+    # The logins to which these apply take them. An assertion always has a `jti`, which RFC 7523 allows.
+    r"|sasl\.oauthbearer\.(header\.urlencode|assertion\.claim\..*)|oauth\.include\..*|awsStsRegion"
 )
-"""Settings that tune a client's own work, or that only a broker reads."""
 
 _SUPPORTED: Final = """
     security.protocol sasl.mechanism sasl.mechanisms sasl.username sasl.password sasl.jaas.config
@@ -105,7 +121,7 @@ _SUPPORTED: Final = """
 _SUPPORTED_OPTIONS: Final = """
     username password clientId clientSecret scope awsRoleArn awsRoleSessionName awsProfileName
     ssl.truststore.location ssl.truststore.password ssl.truststore.type ssl.truststore.certificates
-    oauth.token.endpoint.uri oauth.client.id oauth.client.secret oauth.scope oauth.access.token
+    oauth.token.endpoint.uri oauth.client.id oauth.client.secret oauth.scope oauth.audience oauth.access.token
     oauth.access.token.location oauth.client.assertion oauth.client.assertion.location oauth.ssl.truststore.location
     oauth.ssl.truststore.password oauth.ssl.truststore.type oauth.ssl.truststore.certificates
 """.split()  # noqa: SIM905 # a table

@@ -6,7 +6,14 @@ from typing import Final
 from urllib.parse import unquote
 
 from sharedlogkv.inputs.saved import parse_token, to_utf8
-from sharedlogkv.kafka.login import ASSERTION_ALGORITHMS, ClientSecret, GivenToken, OAuthClient, SignedAssertion
+from sharedlogkv.kafka.login import (
+    ASSERTION_ALGORITHMS,
+    ClientSecret,
+    Encoding,
+    GivenToken,
+    OAuthClient,
+    SignedAssertion,
+)
 from sharedlogkv.kafka.properties.key_stores import read_key
 from sharedlogkv.kafka.properties.settings import BadSetting, Setting, Settings, blame, value_of
 from sharedlogkv.kafka.properties.tls import parse_ca, parse_trust_store, read_content
@@ -14,7 +21,8 @@ from sharedlogkv.kafka.properties.tls import parse_ca, parse_trust_store, read_c
 _PREFIX: Final = "sasl.oauthbearer."
 _ASSERTION: Final = f"{_PREFIX}assertion."
 
-_TEMPLATE_FIELDS: Final = {"header": {"alg", "typ", "kid"}, "payload": {"iss", "sub", "aud"}}
+_THUMBPRINTS: Final = ("x5t", "x5t#S256")
+_TEMPLATE_FIELDS: Final = {"header": {"alg", "typ", "kid", *_THUMBPRINTS}, "payload": {"iss", "sub", "aud"}}
 
 
 def parse_token_origin(settings: Settings, mechanism: Setting) -> OAuthClient | GivenToken:
@@ -42,13 +50,33 @@ def parse_token_origin(settings: Settings, mechanism: Setting) -> OAuthClient | 
         or parse_trust_store(settings, "oauth.ssl.", is_option=True)
         or parse_ca(settings, "https.")
     )
-    return OAuthClient(url.value, value_of(client_id), credential, value_of(scope), ca)
+    accept = settings.take_if_valid("oauth.include.accept.header", "true|yes|y|1|false|no|n|0", is_option=True)
+    limit = settings.take_if_valid("oauth.max.token.expiry.seconds", "[1-9][0-9]{1,8}", is_option=True)
+    return OAuthClient(
+        url.value,
+        value_of(client_id),
+        credential,
+        value_of(scope),
+        ca,
+        audience=value_of(settings.take_option("oauth.audience")),
+        sends_accept_header=accept not in ("false", "no", "n", "0"),
+        lifetime_limit_seconds=int(limit) if limit else None,
+    )
 
 
 def _parse_secret(settings: Settings) -> ClientSecret | None:
     secret = settings.take(f"{_PREFIX}client.credentials.client.secret", f"{_PREFIX}client.secret")
     secret = secret or settings.take_option("clientSecret", "oauth.client.secret")
-    return None if secret is None else ClientSecret(secret.value)
+    return None if secret is None else ClientSecret(secret.value, _choose_encodings(settings, secret))
+
+
+def _choose_encodings(settings: Settings, secret: Setting) -> tuple[Encoding, ...]:
+    """Return the encoding of the file's own client first. Each result has `URL`, on which running stores may rely."""
+    if secret.name == "oauth.client.secret":  # Strimzi encodes it, except in its older releases.
+        return Encoding.URL, Encoding.NONE
+    if settings.take_if_valid(f"{_PREFIX}header.urlencode", "true|false") == "true":
+        return (Encoding.URL,)
+    return Encoding.NONE, Encoding.URL
 
 
 def _read_token(settings: Settings, setting: Setting, path: str | None = None) -> GivenToken:
@@ -85,6 +113,8 @@ def _parse_assertion(settings: Settings) -> GivenToken | SignedAssertion | None:
         audience=fields.get("aud"),
         key_id=fields.get("kid"),
         lifetime_seconds=int(lifetime.value) if lifetime else 300,
+        backdating_seconds=int(settings.take_if_valid(f"{_ASSERTION}claim.nbf.seconds", "[0-9]{1,9}") or 60),
+        thumbprints=tuple((name, fields[name]) for name in _THUMBPRINTS if name in fields),
     )
 
 
@@ -99,6 +129,7 @@ def _read_template(settings: Settings) -> dict[str, str]:
             if not members.keys() <= _TEMPLATE_FIELDS[part] or not all(isinstance(v, str) for v in members.values()):
                 raise ValueError
     except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
-        complaint = "must name a JSON file with only the texts alg, typ and kid in header, and iss, sub, aud in payload"
+        parts = (f"{', '.join(sorted(names))} in {part}" for part, names in _TEMPLATE_FIELDS.items())
+        complaint = f"must name a JSON file with only the texts {', and '.join(parts)}"
         raise BadSetting(setting, complaint) from None
     return fields

@@ -3,6 +3,7 @@
 import enum
 import re
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Final, TypeVar
 
 from sharedlogkv.kafka.login import (
@@ -124,7 +125,12 @@ def _parse_aws(settings: Settings) -> AwsIam:
         if option := settings.take_option(name):
             fields[field] = option.value
             _build(option, lambda: AwsIam(**fields), f"must be {wanted}")
-    return AwsIam(**fields)
+    login = AwsIam(**fields)
+    if login.role_arn and (region := settings.peek("awsStsRegion", is_option=True)):
+        with suppress(ValueError):  # The cluster's region serves too, so another value is only listed as ignored.
+            login = AwsIam(**fields, sts_region=region.value)
+            settings.take_option(region.name)
+    return login
 
 
 def _parse_extensions(settings: Settings) -> tuple[tuple[str, str], ...]:

@@ -84,6 +84,14 @@ class Settings:
         """Return an option of `sasl.jaas.config`, as `take` does."""
         return self.take(*names, is_option=True)
 
+    def take_if_valid(self, name: str, pattern: str, *, is_option: bool = False) -> str | None:
+        """Return a value in lower case if it matches. Any other value is left over, because the default may serve."""
+        setting = self.peek(name, is_option=is_option)
+        if setting is None or not re.fullmatch(pattern, setting.value.lower()):
+            return None
+        self._used.add(setting)
+        return setting.value.lower()
+
     def read_file(self, setting: Setting, path: str | None = None) -> Content:
         """Return the file that a setting names. The default path is its value."""
         path = setting.value if path is None else path

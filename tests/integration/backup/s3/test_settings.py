@@ -141,6 +141,7 @@ def test_the_bucket_is_in_the_host_or_in_the_path(s3, give_file, monkeypatch, va
         ("HTTP://ann:pass/w@rd@storage.example", {"AWS_ENDPOINT_URL": "http://storage.example"}),
         ("https://s3.eu-north-1.amazonaws.com", {"AWS_ENDPOINT_URL_S3": "https://s3.eu-north-1.amazonaws.com"}),
         ("a.vpce-1.s3.r.vpce.amazonaws.com", {"AWS_ENDPOINT_URL_S3": "https://a.vpce-1.s3.r.vpce.amazonaws.com"}),
+        ("s3.eusc-de-east-1.amazonaws.eu", {"AWS_ENDPOINT_URL_S3": "https://s3.eusc-de-east-1.amazonaws.eu"}),
         ("https://minio.elb.amazonaws.com", {"AWS_ENDPOINT_URL": "https://minio.elb.amazonaws.com"}),
     ],
 )

@@ -1,5 +1,6 @@
 """The syntax of a `client.properties`, its settings of SASL, and the messages about settings that can't be honoured."""
 
+import ssl
 from contextlib import suppress
 
 import javaproperties
@@ -99,6 +100,8 @@ def test_a_damaged_file_causes_no_other_error(start: str, rest: str) -> None:
         (f"{SCRAM}sasl.jaas.config=com.sun.Krb5LoginModule required;", "has a login module that is not supported"),
         (IAM + "awsRoleArn=s3cret;", "the option awsRoleArn of sasl.jaas.config must be the ARN"),
         (IAM + "awsRoleSecretAccessKey=s3cret;", "the option awsRoleSecretAccessKey of sasl.jaas.config is not"),
+        (IAM + "awsMskRegionProvider=s3cret;", "awsMskRegionProvider of sasl.jaas.config names Java code"),
+        (f"{GOOD}ssl.enabled.protocols=TLSv1.3", "line 5: ssl.enabled.protocols is not supported"),
         (OAUTH, "line 2: sasl.mechanism needs sasl.oauthbearer.token.endpoint.url"),
         (ENDPOINT, "needs a client secret or a client assertion"),
         (f"{ENDPOINT}sasl.oauthbearer.client.secret=s3cret", "needs the client id"),
@@ -135,6 +138,26 @@ def test_harmless_settings_of_security_are_ignored() -> None:
     }
     properties = parse(GOOD + "".join(f"{name}={value}\n" for name, value in harmless.items()))
     assert (properties.login, properties.client_id, properties.ignored) == (parse(GOOD).login, None, tuple(harmless))
+
+
+@pytest.mark.parametrize(
+    ("start", "rest"),
+    [
+        (IAM + 'awsRoleArn="arn:aws:iam::123456789012:role/a" ', 'awsStsRegion="<region>";'),
+        (CLIENT, 'oauth.max.token.expiry.seconds="-1";'),
+        (CLIENT, "oauth.include.accept.header=never;"),
+        (CLIENT, ";\nsasl.oauthbearer.header.urlencode=${ENCODE}"),
+    ],
+)
+def test_an_unusable_value_of_a_dispensable_setting_is_listed_as_ignored(start: str, rest: str) -> None:
+    properties = parse(start + rest)
+    assert (properties.login, len(properties.ignored)) == (parse(f"{start};").login, 1)
+
+
+@pytest.mark.parametrize("name", ["ssl.truststore.location", "ssl.ca.location"])
+def test_a_der_certificate_is_not_taken_for_a_key_store(name: str) -> None:
+    pem = create_authority().pem
+    assert parse(f"{GOOD}{name}=ca.cer", {"ca.cer": ssl.PEM_cert_to_DER_cert(pem)}).login.tls == Tls(pem)
 
 
 def test_the_protocol_decides_which_settings_count() -> None:

@@ -7,7 +7,17 @@ import javaproperties
 import pytest
 from cryptography.hazmat.primitives.serialization import BestAvailableEncryption, pkcs12
 
-from sharedlogkv.kafka.login import AwsIam, ClientSecret, Google, Login, OAuthBearer, OAuthClient, Password, Tls
+from sharedlogkv.kafka.login import (
+    AwsIam,
+    ClientSecret,
+    Encoding,
+    Google,
+    Login,
+    OAuthBearer,
+    OAuthClient,
+    Password,
+    Tls,
+)
 from tests.support.certificates import create_authority, issue
 from tests.support.client_properties import SECRET, parse
 from tests.support.saved_forms import SAVED_FORMS
@@ -30,7 +40,7 @@ API_KEY = Login(Tls(), Password("PLAIN", "KEY7", "s3cret/Ab+9="))
 POOL = Login(
     Tls(),
     OAuthBearer(
-        OAuthClient(TOKEN_URL, "shop", ClientSecret("s3cret"), "kafka"),
+        OAuthClient(TOKEN_URL, "shop", ClientSecret("s3cret", (Encoding.NONE, Encoding.URL)), "kafka"),
         (("logicalCluster", "lkc-1"), ("identityPoolId", "pool-1")),
     ),
 )
@@ -46,9 +56,14 @@ LOGINS = {
     "event-hubs": Login(Tls(), Password("PLAIN", "$ConnectionString", CONNECTION_STRING)),
     "google-oauth": Login(Tls(), OAuthBearer(Google())),
     "msk-iam": Login(Tls(), OAuthBearer(AwsIam())),
-    "msk-iam-role": Login(Tls(), OAuthBearer(AwsIam(None, "arn:aws:iam::123456789012:role/shop", "prices"))),
+    "msk-iam-role": Login(
+        Tls(), OAuthBearer(AwsIam(None, "arn:aws:iam::123456789012:role/shop", "prices", sts_region="eu-west-1"))
+    ),
     "redpanda": Login(Tls(), Password("SCRAM-SHA-256", "shop", "s3cret")),
-    "strimzi-oauth": Login(Tls(CA), OAuthBearer(OAuthClient(TOKEN_URL, "shop", ClientSecret("s3cret"), None, CA))),
+    "strimzi-oauth": Login(
+        Tls(CA),
+        OAuthBearer(OAuthClient(TOKEN_URL, "shop", ClientSecret("s3cret", (Encoding.URL, Encoding.NONE)), None, CA)),
+    ),
 }
 
 

@@ -1,7 +1,8 @@
 """The attempts of a request to S3, within `--timeout`. boto3's own retries count attempts, and end before the body.
 
 An attempt ends after a silence of a third of the timeout. The next one waits for two thirds, because the storage may
-only be slow. A transfer that flows has no limit.
+only be slow. A transfer that flows has no limit. Each handshake of a new connection may take the whole timeout,
+because a second connection starts beside a slow one.
 """
 
 import math
@@ -15,6 +16,7 @@ from sharedlogkv.cli.backup.s3.redaction import Redactor
 from sharedlogkv.cli.backup.s3.settings import InvalidSetting, Settings
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.client.retries import ATTEMPTS_PER_TIMEOUT, backoff_seconds, logger
+from sharedlogkv.network.blocking import find_failed_step
 
 if TYPE_CHECKING:
     from types_boto3_s3 import S3Client
@@ -35,7 +37,7 @@ class Requests:
         self._clients: dict[float, S3Client] = {}  # by the silence that ends an attempt
         self._lock = threading.Lock()
         try:
-            self.settings = Settings(self._redactor)
+            self.settings = Settings(self._redactor, step_seconds=timeout_seconds)
             self._get_client(self._first_silence_seconds)
         except InvalidSetting as error:
             raise CommandFailed(f"the settings for S3 are not valid: {error}", ExitStatus.USAGE) from error
@@ -78,6 +80,8 @@ class Requests:
                 if get_progress() > progress:
                     progress = get_progress()
                     left_seconds, failures, pauses = self._timeout_seconds, 0, backoff_seconds()
+                elif (step := find_failed_step(error)) and isinstance(step.__cause__, TimeoutError):
+                    left_seconds -= time.monotonic() - started_at
                 else:
                     left_seconds -= min(time.monotonic() - started_at, silence_seconds)  # a long upload has flowed
                     if isinstance(error, SILENCES):

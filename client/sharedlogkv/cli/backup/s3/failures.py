@@ -9,6 +9,7 @@ from botocore.parsers import ResponseParserError
 
 from sharedlogkv.cli.backup.s3.redaction import Redactor
 from sharedlogkv.cli.errors import ExitStatus
+from sharedlogkv.network.blocking import find_failed_step
 
 _PASSING_STATUSES: Final = frozenset((408, 429, 500, 502, 503, 504, 509, *range(520, 600)))
 _ADDRESSING: Final = "set SLKV_S3_ADDRESSING_STYLE=virtual"
@@ -125,11 +126,12 @@ def _describe_connection(error: exceptions.BotoCoreError, redactor: Redactor) ->
             return Failure("the proxy refuses the connection; check HTTPS_PROXY", ExitStatus.ACCESS_DENIED)
         return Failure("no connection through the proxy; check HTTPS_PROXY and NO_PROXY", ExitStatus.UNAVAILABLE)
     endpoint = redactor.redact("/".join(str(error.kwargs.get("endpoint_url")).split("/")[:3]))
+    cause, failed = error.kwargs.get("error"), find_failed_step(error)
     if isinstance(error, SILENCES):
-        return Failure(f"{endpoint} does not answer in time", ExitStatus.UNAVAILABLE)
-    cause = error.kwargs.get("error")
-    reason = redactor.redact(getattr(getattr(cause, "__cause__", None), "strerror", None) or str(cause))
-    text = f"no connection to {endpoint}: {reason}"
+        step = f" ({failed.step.value})" if failed else ""
+        return Failure(f"{endpoint} does not answer in time{step}", ExitStatus.UNAVAILABLE)
+    reason = str(failed).partition(": ")[2] if failed else str(cause)  # without the server's name
+    text = f"no connection to {endpoint}: {redactor.redact(reason)}"
     if not isinstance(error, exceptions.SSLError) or re.search("EOF|BAD_RECORD_MAC", str(cause)):
         return Failure(text, ExitStatus.UNAVAILABLE)
     is_untrusted = "CERTIFICATE_VERIFY_FAILED" in str(cause)

@@ -8,6 +8,7 @@ from typing import Final, TypeAlias
 from urllib.parse import urlsplit
 
 from sharedlogkv.inputs.saved import to_utf8
+from sharedlogkv.network.aws_domains import build_domain_pattern
 
 Sections: TypeAlias = dict[str, dict[str, str]]
 
@@ -19,7 +20,7 @@ _MARGIN: Final = r"[\s\ufeff\u200b\udcff\udcfe]*"
 _QUOTED: Final = re.compile(r"""(["'])((?:(?!\1).)*)\1|[\u201c\u2018]([^\u201d\u2019]*)[\u201d\u2019]""", re.DOTALL)
 _COMMENT: Final = re.compile(r"""(\s*(?:"[^"]*"|'[^']*'|.*?))\s+[#;].*""")
 _LINE_START: Final = re.compile(r"(?P<indent>\s*)(?:\[.*\]|(?:(?i:aws_)\w+|(?P<name>[a-z0-9_.]+))\s*[=:])")
-_AMAZON_S3_HOST: Final = re.compile(r"(.*\.)?s3[.-](.*\.)?amazonaws\.com(\.cn)?\.?")
+_AMAZON_S3_HOST: Final = re.compile(rf"(.*\.)?s3[.-](.*\.)?{build_domain_pattern()}\.?")
 
 
 def clean_value(text: str) -> str:

@@ -17,7 +17,6 @@ from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from typing import TYPE_CHECKING, Any, Final, cast
 
-import botocore.session
 from botocore.config import Config
 from botocore.credentials import RefreshableCredentials
 
@@ -32,6 +31,7 @@ from sharedlogkv.cli.backup.s3.saved_settings import (
 from sharedlogkv.inputs.files import UnusableFile, load_authorities, offer_as_file, read_file
 from sharedlogkv.inputs.saved import parse_certificates
 from sharedlogkv.inputs.typed import parse_path, parse_word
+from sharedlogkv.network.aws_session import AwsSession
 
 if TYPE_CHECKING:
     from types_boto3_s3 import S3Client
@@ -56,7 +56,7 @@ class Settings:
         wants_new_checksums: True if the user asks for `x-amz-checksum-...` in place of `Content-MD5`.
     """
 
-    def __init__(self, redactor: Redactor) -> None:
+    def __init__(self, redactor: Redactor, *, step_seconds: float) -> None:
         self._redactor = redactor
         self._copies = ExitStack()  # the clean copies of files, which boto3 may read at any time
         weakref.finalize(self, self._copies.close)
@@ -64,7 +64,7 @@ class Settings:
         for name in (*CREDENTIAL_NAMES, "aws_container_authorization_token"):
             redactor.add(self._variables.get(name.upper()))
         redactor.add_proxy_passwords(os.environ)
-        self._session = botocore.session.Session()
+        self._session = AwsSession(step_seconds=step_seconds)
         self._session.register("before-send", self._note_sent_credentials)
         self._session.register("before-parameter-build", self._clean_login_token)
         self._read_profiles("config_file")
