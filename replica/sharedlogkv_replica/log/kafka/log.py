@@ -227,6 +227,8 @@ class KafkaLog(SharedLog):
         check_known(self._topic, known, writes=self._writes)
         check_compacted(self._topic, known)
         self._log_notes(known)
+        if self._writes:  # Also a follower appends: a linearizable read may need a barrier.
+            self._preconnector.start()
         for preconnector in self._claim_preconnectors:
             preconnector.start()
         return parse_settings(self._topic, log_id, known)
@@ -317,7 +319,6 @@ class KafkaLog(SharedLog):
     async def check_fence(self, *, timeout_seconds: float) -> None:
         """See `SharedLog.check_fence`."""
         deadline = asyncio.get_running_loop().time() + timeout_seconds
-        self._preconnector.start()  # This replica will write without a claim.
         await self._fence_check.run(deadline)
         try:
             await self._clock_check.run(deadline)
