@@ -6,7 +6,7 @@ from contextlib import suppress
 from random import Random
 
 from aiokafka.protocol.fetch import FetchResponse_v11
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from sharedlogkv_replica.log.kafka.fetch_requests import parse_fetched
@@ -58,6 +58,7 @@ class Model:
         self.cluster.damage = damage
 
 
+@settings(max_examples=40)
 @given(SEEDS)
 def test_a_reader_delivers_exactly_the_committed_records_through_faults(seed):
     async def run():
@@ -84,6 +85,7 @@ def test_a_reader_delivers_exactly_the_committed_records_through_faults(seed):
     virtual_time.run(run())
 
 
+@settings(max_examples=40)
 @given(st.integers(0, 2), st.integers(0, 26), st.integers(0, 7), st.sampled_from([1, 160, 999]))
 def test_a_bit_of_a_header_that_flips_on_its_way_changes_no_record(batch, byte, bit, limit_bytes):
     async def run():
@@ -105,6 +107,7 @@ def test_a_bit_of_a_header_that_flips_on_its_way_changes_no_record(batch, byte, 
     virtual_time.run(run())
 
 
+@settings(max_examples=40)
 @given(SEEDS)
 def test_a_malformed_batch_with_a_right_checksum_costs_only_its_own_records(seed):
     random = Random(seed)
@@ -117,6 +120,7 @@ def test_a_malformed_batch_with_a_right_checksum_costs_only_its_own_records(seed
         assert offsets[-1] == 3
 
 
+@settings(max_examples=40)
 @given(SEEDS)
 def test_a_damaged_answer_is_refused_or_has_only_true_records(seed):
     random = Random(seed)

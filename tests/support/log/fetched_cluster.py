@@ -69,6 +69,8 @@ class FetchedCluster:
         self.bytes_per_second = math.inf
         self.limit_bytes = 1 << 30
         self.sends_whole_batch = self.waits = True
+        self.ignores_zone = False  # names the nearest broker to every reader
+        self.fetch_seconds = 0.0
         self.damage = bytes
         self.silent_step = None
         self.brokers = [Broker() for _ in ADDRESSES]
@@ -164,7 +166,7 @@ class _Connection(BrokerConnection):
         self.versions = {FETCH_KEY: (0, cluster.version), LIST_OFFSETS_KEY: (0, 2)}
         if cluster.version >= 9:
             self.versions[EPOCH_END_KEY] = (2, 4)
-        self.has_fetched = False
+        self.has_fetched = self.is_forgotten = False
         self._cluster, self._id = cluster, ADDRESSES.index(address)
         self._broker = cluster.brokers[self._id]
         serving = asyncio.create_task(self._serve())
@@ -189,7 +191,7 @@ class _Connection(BrokerConnection):
             await asyncio.sleep(self._cluster.round_trip_seconds / 2)
             if self._broker.is_killed:
                 self.channel.eof_received()
-            if self._broker.is_frozen:
+            if self._broker.is_frozen or self.is_forgotten:
                 return
             answer = io.BytesIO(frame(request[8:12] + body))
             while packet := answer.read(_PACKET_BYTES):
@@ -215,7 +217,10 @@ class _Connection(BrokerConnection):
         session = [0, 0] * (version >= 7)
         if cluster.pause_ms:
             return kind.RESPONSE_TYPE(cluster.pause_ms, *session, []).encode()
-        nearest_id = NEAR_ID if getattr(request, "rack_id", "") and self._id != NEAR_ID else -1
+        await asyncio.sleep(cluster.fetch_seconds)
+        nearest_id = (
+            NEAR_ID if version >= 11 and (request.rack_id or cluster.ignores_zone) and self._id != NEAR_ID else -1
+        )
         until = now() + cluster.waits * request.max_wait_time / 1000
         while True:
             end = min(cluster.end, self._broker.end)

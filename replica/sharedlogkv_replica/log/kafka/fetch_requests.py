@@ -70,9 +70,14 @@ class Fetched(NamedTuple):
     data: memoryview = memoryview(b"")
 
 
-async def send_fetch(connection: BrokerConnection, topic: str, fetch: Fetch, *, epoch: int, zone: str) -> Fetched:
-    """Return the answer to a fetch. A broker that knows another leader epoch than `epoch` answers with an error."""
-    version = connection.choose_version("Fetch", FETCH_KEY, FETCH_VERSIONS)
+async def send_fetch(
+    connection: BrokerConnection, topic: str, fetch: Fetch, *, epoch: int, zone: str | None
+) -> Fetched:
+    """Return the answer to a fetch. A broker that knows another leader epoch than `epoch` answers with an error.
+
+    If `zone` is None, the broker can't name another broker instead. Some choose it by our address, without a zone.
+    """
+    version = connection.choose_version("Fetch", FETCH_KEY, (10, *FETCH_VERSIONS) if zone is None else FETCH_VERSIONS)
     parts = (
         struct.pack(">iiiib", _CONSUMER, int(fetch.wait_seconds * 1000), 1, fetch.size_bytes, _READ_COMMITTED),
         _NO_SESSION if version >= 7 else b"",
@@ -82,7 +87,7 @@ async def send_fetch(connection: BrokerConnection, topic: str, fetch: Fetch, *, 
         b"\xff" * 8 if version >= 5 else b"",  # only a broker has a beginning to report
         _INT32.pack(fetch.size_bytes),
         bytes(4) if version >= 7 else b"",  # no topics to forget
-        encode_string(zone) if version >= 11 else b"",
+        encode_string(zone or "") if version >= 11 else b"",
     )
     sent = connection.channel.send(
         FETCH_KEY, version, b"".join(parts), wait_seconds=fetch.wait_seconds, limit_bytes=ANSWER_LIMIT_BYTES

@@ -24,7 +24,7 @@ def choose_size(size_bytes: int, *, received_bytes: int, seconds: float, is_awai
         is_throttled: True if a quota demands a pause. A broker withholds an answer that would exceed the quota.
     """
     is_full = received_bytes > size_bytes // 2  # Some brokers send only whole batches.
-    if is_throttled or (is_full and seconds > SLOW_SECONDS and size_bytes > SLOW_FETCH_BYTES):
+    if (is_throttled and not received_bytes) or (is_full and seconds > SLOW_SECONDS and size_bytes > SLOW_FETCH_BYTES):
         return max(MIN_FETCH_BYTES, size_bytes // 2)
     may_grow = size_bytes < NEAR_FETCH_BYTES or (is_awaited and seconds > FAR_SECONDS)
     return min(FAR_FETCH_BYTES, 2 * size_bytes if is_full and may_grow and seconds < SLOW_SECONDS / 2 else size_bytes)

@@ -4,6 +4,7 @@
 |---|---|
 | the leader fails, or says that it does not lead | find the leader again |
 | the leader is silent, or has no records for long | ask another broker who leads, and keep fetching |
+| the leader is silent, but has told of new records over another connection | connect again |
 | the partition has a new leader epoch | ask the leader whether it has the last batch that was read (KIP-320) |
 | the position is out of range | believe it only if the leader's offsets and another broker's metadata agree |
 | the topic is unknown, or its epoch has fallen | ask other brokers for a while, since one may be behind |
@@ -20,10 +21,18 @@ from sharedlogkv.inputs.files import UnusableFile
 from sharedlogkv.kafka.admin.errors import RequestFailed
 from sharedlogkv.kafka.admin.progress import is_rejection
 from sharedlogkv.kafka.admin.queries import Boundary, read_offset
+from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv.kafka.cluster.connection import BrokerConnection, RequestUnsupported
 from sharedlogkv.kafka.cluster.link import Link
 from sharedlogkv.kafka.cluster.metadata import NO_EPOCH
-from sharedlogkv.kafka.cluster.partition import SLOW_ANSWER_SECONDS, SLOW_CONNECT_SECONDS, Leader, Partition, TopicError
+from sharedlogkv.kafka.cluster.partition import (
+    SLOW_ANSWER_SECONDS,
+    SLOW_CONNECT_SECONDS,
+    Leader,
+    Partition,
+    TopicError,
+    unless_replaced,
+)
 from sharedlogkv.kafka.cluster.retry_pause import RetryPause
 from sharedlogkv.network.steps import StepFailed
 from sharedlogkv_replica.errors import LogRefused, LogTruncated, LogUnavailable
@@ -31,6 +40,7 @@ from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.kafka import fetch_requests
 from sharedlogkv_replica.log.kafka.errors import DENIED, LEADER_MOVED, missing_acl
 from sharedlogkv_replica.log.kafka.fetch_requests import NO_BROKER, BrokerError, Fetch, Fetched
+from sharedlogkv_replica.log.kafka.fetch_stall import watch_for_stall
 from sharedlogkv_replica.log.kafka.nearest_broker import NearestBroker
 from sharedlogkv_replica.log.kafka.read_outage import ReadOutage
 
@@ -78,7 +88,7 @@ class FetchSource:
         self._topic = partition.topic
         self._counters = counters
         self._known_end = known_end
-        self._nearest = NearestBroker(partition, zone, known_end)
+        self._nearest = NearestBroker(partition, counters=counters, zone=zone, known_end=known_end)
         self._outage = ReadOutage(partition.topic, counters, self._describe_wait)
         self._pause = RetryPause()
         self._link: Link | None = None
@@ -140,14 +150,24 @@ class FetchSource:
             self._nearest.close()
         elif fetched := await self._nearest.fetch(fetch, leader.epoch):
             return fetched
-        link = await self._connect(leader)
-        async with self._partition.while_led_by(leader.address, after_seconds=link.latency.scale(SLOW_ANSWER_SECONDS)):
+        return await self._fetch_from_leader(await self._connect(leader), leader, fetch)
+
+    async def _fetch_from_leader(self, link: Link, leader: Leader, fetch: Fetch) -> Fetched:
+        connection, slow_seconds = await link.connection(), link.latency.scale(SLOW_ANSWER_SECONDS)
+
+        async def wait_for_other_leader(former: Address) -> None:
+            while (seconds := connection.channel.heard_at + slow_seconds - self._loop.time()) > 0.001:  # noqa: ASYNC110
+                await asyncio.sleep(seconds)  # A download goes on.
+            await self._partition.wait_for_other_leader(former)
+
+        async with unless_replaced(leader.address, wait_for_other_leader, after_seconds=slow_seconds):
             if leader != self._checked:
-                await self._check_last_batch(await link.connection(), leader)
-                self._checked = leader
-            connection, zone = await link.connection(), self._nearest.wanted_zone
+                await self._check_last_batch(connection, leader)
+                self._checked, connection = leader, await link.connection()
+            zone, known_end = self._nearest.wanted_zone, max(fetch.position, self._known_end())
             self.asked_at = self._loop.time()
-            fetched = await fetch_requests.send_fetch(connection, self._topic, fetch, epoch=leader.epoch, zone=zone)
+            with watch_for_stall(connection, fetch, lambda: self._known_end() > known_end):
+                fetched = await fetch_requests.send_fetch(connection, self._topic, fetch, epoch=leader.epoch, zone=zone)
             if fetched.error_code == KafkaError.OFFSET_OUT_OF_RANGE:
                 await self._check_range(await link.connection(), leader, fetch.position)
         if fetched.error_code not in (0, KafkaError.INVALID_MSG):

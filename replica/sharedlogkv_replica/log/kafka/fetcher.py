@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from sharedlogkv_replica.core.records import START, Position
 from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.kafka.errors import name_of_error
-from sharedlogkv_replica.log.kafka.fetch_requests import ANSWER_LIMIT_BYTES, NO_BROKER, Fetch, Fetched
+from sharedlogkv_replica.log.kafka.fetch_requests import ANSWER_LIMIT_BYTES, Fetch, Fetched
 from sharedlogkv_replica.log.kafka.fetch_size import NEAR_FETCH_BYTES, choose_size
 from sharedlogkv_replica.log.kafka.fetch_source import FetchSource, RecordsDeleted
 from sharedlogkv_replica.log.kafka.split import Split
@@ -77,6 +77,7 @@ class Fetcher:
                     self._position, self._next_offset, self._is_after_skip = split.end, split.next_offset, False
                     return split
                 self._is_after_skip = False
+                self._paused_until = max(self._paused_until, self._source.asked_at + EMPTY_FETCH_SECONDS)
                 continue
             attempts, damaged_since = attempts + 1, min(damaged_since, self._loop.time())
             is_lasting = attempts >= DAMAGE_ATTEMPTS and self._loop.time() >= damaged_since + DAMAGE_RETRY_SECONDS
@@ -100,7 +101,7 @@ class Fetcher:
         while True:
             fetched = await self._fetch(size_bytes)
             split = Split(fetched.data, self._position, fetched.end, fetched.aborted)
-            while split.step():
+            while split.step():  # noqa: ASYNC110 # other work runs between the steps
                 await asyncio.sleep(0)
             if fetched.error_code:
                 split.damage = f"the broker answers {name_of_error(fetched.error_code)}"
@@ -127,8 +128,6 @@ class Fetcher:
         if is_throttled:
             self._counters.quota_throttled_reads += 1
             self._paused_until = now + min(fetched.pause_seconds, LONGEST_PAUSE_SECONDS)
-        elif not fetched.data and fetched.nearest_id == NO_BROKER:
-            self._paused_until = began + EMPTY_FETCH_SECONDS
         self._size_bytes = choose_size(
             self._size_bytes,
             received_bytes=len(fetched.data),

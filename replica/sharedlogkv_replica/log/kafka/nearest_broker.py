@@ -13,15 +13,13 @@ import math
 from collections.abc import Callable
 from typing import Final
 
-from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv.kafka.cluster.link import Link
-from sharedlogkv.kafka.cluster.partition import Partition, unless_replaced
+from sharedlogkv.kafka.cluster.partition import Partition
+from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.kafka.fetch_requests import BrokerError, Fetch, Fetched, send_fetch
+from sharedlogkv_replica.log.kafka.fetch_stall import STALL_SECONDS, abort_stalled, watch_for_stall
 
 logger = logging.getLogger(__name__)
-
-STALL_SECONDS: Final = 0.5
-"""A nearby broker has stalled if it owes an answer or a record for this time beyond the wait of a fetch."""
 
 FIRST_ABSENCE_SECONDS: Final = 2.0
 LONGEST_ABSENCE_SECONDS: Final = 300.0
@@ -30,17 +28,12 @@ ABSENCE_FACTOR: Final = 8
 
 
 class NearestBroker:
-    """One reader's way to the broker in its zone.
+    """One reader's way to the broker in its zone. See `KafkaReader` for the arguments."""
 
-    Args:
-        partition: the partition.
-        zone: `broker.rack` of the brokers to prefer; empty for none.
-        known_end: returns a position that the log is known to have reached.
-    """
-
-    def __init__(self, partition: Partition, zone: str, known_end: Callable[[], int]) -> None:
+    def __init__(self, partition: Partition, *, counters: LogCounters, zone: str, known_end: Callable[[], int]) -> None:
         self._loop = asyncio.get_running_loop()
         self._partition = partition
+        self._counters = counters
         self._zone = zone
         self._known_end = known_end
         self._broker_id = -1
@@ -51,13 +44,14 @@ class NearestBroker:
         self._absence_seconds = FIRST_ABSENCE_SECONDS
 
     @property
-    def wanted_zone(self) -> str:
-        """The zone to name to the partition's leader; empty if the leader itself must deliver the records."""
-        return self._zone if self._link is None and self._loop.time() >= self._absent_until else ""
+    def wanted_zone(self) -> str | None:
+        """The zone to name to the partition's leader; None if the leader itself must deliver the records."""
+        return self._zone if self._link is None and self._loop.time() >= self._absent_until else None
 
     def choose(self, broker_id: int) -> None:
         """Begin to connect to the broker that the leader has named."""
-        self.close()
+        if self._link is not None:
+            return
         address = self._partition.metadata.brokers.get(broker_id)
         if address is None:
             self.leave()
@@ -78,9 +72,8 @@ class NearestBroker:
             return await self._fetch(link, fetch, epoch)
         except BrokerError:
             self.leave()  # The leader has changed, or this broker does not have the position yet.
-        except ConnectionError as error:
-            extra = {"position": fetch.position, "detail": str(error)}
-            logger.warning("reading has stalled; connecting again", extra=extra)
+        except ConnectionError:
+            self._counters.read_errors += 1
             self.leave()
         return None
 
@@ -106,26 +99,20 @@ class NearestBroker:
         try:
             await link.connection()
         except ConnectionError as error:
+            self._counters.read_errors += 1
             logger.warning("the broker in this zone is unreachable; another one is read", extra={"detail": str(error)})
             self.leave()
         self._opening = None
 
     async def _fetch(self, link: Link, fetch: Fetch, epoch: int) -> Fetched:
         connection = await link.connection()
-        seconds = fetch.wait_seconds + link.latency.scale(STALL_SECONDS)
-
-        async def wait_for_silence(_: Address) -> None:
-            heard_at = math.nan
-            while heard_at != (heard_at := connection.channel.heard_at):
-                await asyncio.sleep(seconds / 2)
-
         began, known_end = self._loop.time(), self._known_end()
-        async with unless_replaced(link.address, wait_for_silence, after_seconds=fetch.wait_seconds + seconds / 8):
+        with watch_for_stall(connection, fetch, lambda: True):
             fetched = await send_fetch(connection, self._partition.topic, fetch, epoch=epoch, zone=self._zone)
         if fetched.error_code:
             raise BrokerError(connection, fetched.error_code)
-        is_behind = not fetched.data and 0 <= fetched.end < known_end
+        is_behind = not fetched.data and (0 <= fetched.end < known_end or fetch.position < fetched.stable_end)
         self._behind_since = min(self._behind_since, began) if is_behind else math.inf
-        if self._loop.time() >= self._behind_since + seconds:
-            raise ConnectionError(f"the broker {connection} ends at offset {fetched.end}, and the log at {known_end}")
+        if self._loop.time() >= self._behind_since + link.latency.scale(STALL_SECONDS):
+            abort_stalled(connection, fetch, f"the broker {connection} does not have the next records")
         return fetched

@@ -4,7 +4,8 @@
 |---|---|
 | `reader` | yields small batches, while a task fetches the next part of the log |
 | `fetcher`, `fetch_size` | decide when and how much to fetch, and when to skip damage |
-| `fetch_source`, `nearest_broker`, `read_outage` | choose the broker, retry without a limit, and notice lost records |
+| `fetch_source`, `nearest_broker` | choose the broker, retry without a limit, and notice lost records |
+| `fetch_stall`, `read_outage` | notice a stalled connection, and report an outage |
 | `fetch_requests` | encodes the requests |
 | `split` | verifies the batches of an answer, and leaves out aborted transactions |
 | `decode`, `unpack` | turn these batches into records |

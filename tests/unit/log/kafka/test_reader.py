@@ -99,6 +99,8 @@ async def test_the_pause_of_a_quota_is_kept_and_is_no_fault(caplog):
 
 
 class TestDamage:
+    """Batches that are damaged on their way, or on the broker's disk."""
+
     @pytest.mark.parametrize("at", [0, 8, 11, 16, 17, 24, 26, 70], ids="byte {}".format)
     @pytest.mark.parametrize("index", [1, 2], ids=["middle", "last"])
     @in_virtual_time
@@ -146,6 +148,8 @@ class TestDamage:
 
 
 class TestLosses:
+    """Logs that lack the position, or only seem to."""
+
     @pytest.mark.parametrize("beginning", [3, 4, 9])
     @in_virtual_time
     async def test_start_is_the_beginning_of_the_log(self, beginning):
@@ -236,6 +240,29 @@ class TestLosses:
 
 
 class TestOutages:
+    """Faults of the partition's leader, and of the way to it."""
+
+    @in_virtual_time
+    async def test_a_silent_connection_is_replaced_soon_if_the_log_has_grown(self, caplog):
+        cluster = build_cluster()
+        async with cluster.read() as reading:
+            await sleep(1.1)
+            cluster.connections[-1].is_forgotten = True
+            cluster.append()
+            await sleep(1.3)
+        assert (reading.position, caplog.messages) == (10, ["reading has stalled; connecting again"])
+
+    @in_virtual_time
+    async def test_a_broker_with_slow_storage_gets_more_time(self):
+        cluster = FetchedCluster()
+        cluster.fetch_seconds = 5
+        async with cluster.read() as reading:
+            for _ in range(30):
+                cluster.append()
+                await sleep(1)
+        assert reading.position >= 24
+        assert reading.counters.read_errors <= 3
+
     @pytest.mark.parametrize(
         ("fault", "reason"),
         [
@@ -293,6 +320,17 @@ class TestOutages:
 
 
 class TestZones:
+    """Reading from the nearest broker."""
+
+    @pytest.mark.parametrize("is_frozen", [False, True])
+    @in_virtual_time
+    async def test_a_leader_may_name_a_broker_without_a_zone(self, is_frozen):
+        cluster = build_cluster()
+        cluster.ignores_zone, cluster.brokers[NEAR_ID].is_frozen = True, is_frozen
+        async with cluster.read() as reading:
+            await sleep(1)
+        assert (reading.position, cluster.brokers[NEAR_ID].fetches == 0) == (9, is_frozen)
+
     @pytest.mark.parametrize(
         "fault",
         [{"is_killed": True}, {"is_frozen": True}, {"end": 9}, {"end": 3}, {"fetch_code": KafkaError.INVALID_MSG}],
@@ -329,6 +367,8 @@ class TestZones:
 
 @pytest.mark.parametrize("zone", ["", "a"])
 class TestDistance:
+    """Long round trips and narrow links."""
+
     @pytest.mark.parametrize("round_trip_seconds", [0.15, 0.6])
     @in_virtual_time
     async def test_a_far_reader_keeps_up_with_a_busy_log(self, zone, round_trip_seconds, caplog):
