@@ -142,8 +142,8 @@ integration: venv ## Run the tests of the replica's servers, its processes, and 
 	$(WITH_BROKER) $(PYTEST) tests/integration -n $(INTEGRATION_WORKERS) --dist loadfile $(ARGS)
 
 .PHONY: newest-python
-newest-python: venv ## Run the tests of TLS, the clients and the command on the newest supported Python
-	$(BIN)/python -m tests.newest_python -n $(INTEGRATION_WORKERS) --dist loadfile $(ARGS)
+newest-python: ## Run the tests of TLS, the clients and the command on the newest supported Python
+	@$(PIPELINE) newest-python
 
 .PHONY: coverage
 coverage: venv ## Print the lines that the unit, property and integration tests run in their own processes

@@ -5,6 +5,9 @@ import tomllib
 from pathlib import Path
 from typing import Final
 
+NEWEST_PYTHON: Final = "3.14"
+NEWEST_VENV: Final = f"build/venv-{NEWEST_PYTHON}"
+
 REPOSITORY: Final = Path(__file__).parents[1]
 CHART: Final = REPOSITORY / "charts/sharedlogkv"
 CRD: Final = REPOSITORY / "crds/sharedlogkvs.sharedlog.dev.yaml"

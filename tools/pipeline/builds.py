@@ -9,6 +9,7 @@ from tools.pipeline.stages import Options, Stage, make, python
 from tools.project import DEFAULT_IMAGE
 
 VENV: Final = make("venv", 60)
+NEWEST_VENV: Final = python("newest venv", 60, "tests.support.newest_python")
 KAFKA: Final = python("Kafka", 400, "tests.support.log.kafka_broker")
 CHECKERS: Final = make("checkers", 420)
 COMPILED: Final = make("compiled", 330)

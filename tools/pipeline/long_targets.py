@@ -17,6 +17,9 @@ def list_long_stages(options: Options) -> list[LongStage]:
     cluster = builds.list_cluster_builds(options)
     chaos = (*local, builds.CHAOS_PROGRAMS, builds.TESTBED)
     all_local = options.pytest("all compiled", 900, *_LOCAL_SUITES, "-n", "2", "--dist", "loadfile")
+    clients = options.pytest(
+        "newest clients", 300, "tests/integration/cli", "tests/integration/client", "-m", "not slow"
+    )
     etcd = options.pytest("etcd slow", 1500, "tests/etcd", "-m", "slow")
     e2e = options.pytest("e2e slow", 4500, "tests/e2e", "-m", "slow or last")
     system = options.pytest("system slow", 900, "tests/system", "-m", "slow")
@@ -25,6 +28,7 @@ def list_long_stages(options: Options) -> list[LongStage]:
     own_compiler = ("image", "--tag", "localhost/sharedlogkv:standalone", "--build-arg", "COMPILE=1")
     return [
         LongStage("compiled", (*local, builds.S3_SERVER), [suites.compiled(suites.with_broker(all_local))]),
+        LongStage("newest-python", (builds.VENV, builds.NEWEST_VENV), [suites.on_newest_python(clients)]),
         LongStage("etcd", (*local, *builds.ETCD_PROGRAMS, builds.ETCD_SUITES), [etcd]),
         LongStage(
             "e2e",

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from tools.pipeline.stages import PYTHON, Options, Stage, python
-from tools.project import REPOSITORY
+from tools.project import NEWEST_VENV, REPOSITORY
 
 
 def compiled(stage: Stage) -> Stage:
@@ -32,3 +32,8 @@ def list_chaos_stages(options: Options, stage: Stage) -> list[Stage]:
 def run_all_nemeses(arguments: Sequence[str]) -> Stage:
     """Return a run of all nemeses for half an hour, or for the duration in `arguments`."""
     return python("all nemeses", 2700, "tests.chaos", "run", "--seconds", "1800", *arguments)
+
+
+def on_newest_python(stage: Stage) -> Stage:
+    """Return a stage of pytest that tests the sources in the environment of `builds.NEWEST_VENV`."""
+    return replace(stage, command=("env", "UNCOMPILED=1", f"{NEWEST_VENV}/bin/python", *stage.command[1:]))

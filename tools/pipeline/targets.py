@@ -34,6 +34,15 @@ COMPILED_TESTS: Final = (
 )
 """The quick tests of the modules that mypyc compiles. Only compiled code checks types at run time."""
 
+NEWEST_PYTHON_TESTS: Final = (
+    "tests/integration/tls",
+    *(f"tests/integration/cli/test_{name}.py" for name in ("commands", "quick_get", "run")),
+    *(f"tests/integration/client/test_{name}.py" for name in ("blocking", "closing", "forks", "requests", "watches")),
+    "tests/integration/test_oauth_tokens.py",
+    *(f"tests/unit/{name}" for name in ("cli", "client", "inputs")),
+)
+"""The tests of TLS, the clients and the command that depend most on Python's version. `make test-long` has the rest."""
+
 
 def _test(_: Options) -> Pipeline:
     """Return the checks and tests that need no root. Downloads, builds and mypy run beside them at low priority."""
@@ -48,10 +57,16 @@ def _compiled_unit_tests(options: Options) -> Stage:
     return suites.compiled(options.pytest("compiled unit", 90, *COMPILED_TESTS, "-n", "2"))
 
 
+def _newest_python_tests(options: Options) -> Stage:
+    words = (*NEWEST_PYTHON_TESTS, "-m", "not slow", "-n", "3", "--dist", "loadfile")
+    return suites.on_newest_python(options.pytest("newest Python", 80, *words))
+
+
 def _local_suites(options: Options) -> list[Stage]:
     """Return the suites of `test-rest` that need no cluster."""
     slow = suites.with_broker(options.pytest("slow", 110, "tests/integration", "-m", "slow", "-n", "2"))
-    return [suites.compiled(stage) for stage in (slow, make("recipes", 60), make("console", 60))]
+    compiled = [suites.compiled(stage) for stage in (slow, make("recipes", 60), make("console", 60))]
+    return [*compiled, _newest_python_tests(options)]
 
 
 def _getting_started(options: Options) -> list[Stage]:
@@ -88,7 +103,7 @@ def _test_rest(options: Options) -> Pipeline:
     ]
     return [
         builds.VENV,
-        SideBySide([with_compiler, with_apt, [builds.S3_SERVER, builds.GITOPS]]),
+        SideBySide([with_compiler, with_apt, [builds.S3_SERVER, builds.GITOPS, builds.NEWEST_VENV]]),
         SideBySide([_local_suites(options)], background=builds.list_image_builds(options)),
         *_waiting_suites(options),
         options.pytest("etcd kubernetes", 120, _KUBERNETES_TESTS, "-m", "not slow"),
@@ -146,6 +161,7 @@ def _bench(options: Options) -> Pipeline:
 TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
     "test": _test,
     "test-rest": _test_rest,
+    "newest-python": lambda options: [builds.VENV, builds.NEWEST_VENV, _newest_python_tests(options)],
     "test-etcd": lambda options: [
         builds.VENV,
         builds.COMPILED,
@@ -215,6 +231,7 @@ OWN_CLUSTER_TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
         builds.VENV,
         builds.COMPILED,
         builds.S3_SERVER,
+        builds.NEWEST_VENV,
         _compiled_unit_tests(options),
         _GENERATE,
         make("workflows", 60),

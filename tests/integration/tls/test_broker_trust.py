@@ -8,6 +8,7 @@ from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
+import uvloop
 from confluent_kafka.admin import AdminClient
 
 from sharedlogkv.kafka.cluster.address import Address
@@ -21,19 +22,17 @@ from sharedlogkv.network.steps import StepFailed
 from tests.support.broker_certificates import Case, list_chain_cases, list_name_cases, omit, present
 from tests.support.certificates import create_authority, issue
 
-pytestmark = pytest.mark.asyncio
-
 CHAINS, NAMES = list_chain_cases(), list_name_cases()
 
 
-async def judge(case: Case, tls: Tls, client_ca: str | None = None) -> tuple[bool, bool]:
+def judge(case: Case, tls: Tls, client_ca: str | None = None) -> tuple[bool, bool]:
     """Return whether our connection sends a request, and whether librdkafka does."""
 
     async def read_credentials() -> Credentials:
         return Credentials(Login(tls), load_context(tls))
 
     with present(case.chain, client_ca) as (port, ours), pytest.raises(StepFailed):  # The server answers no request.
-        await connect(Address(case.host, port), read_credentials=read_credentials)
+        uvloop.run(connect(Address(case.host, port), read_credentials=read_credentials))
     with present(case.chain, client_ca) as (port, theirs):
         settings = {"bootstrap.servers": f"{case.host}:{port}", "log_level": 0, "reconnect.backoff.ms": 0}
         with AdminClient(build_properties(Login(tls)) | settings):
@@ -41,33 +40,33 @@ async def judge(case: Case, tls: Tls, client_ca: str | None = None) -> tuple[boo
 
 
 @pytest.mark.parametrize("name", CHAINS)
-async def test_a_chain_gets_the_verdict_of_java(name: str) -> None:
+def test_a_chain_gets_the_verdict_of_java(name: str) -> None:
     case = CHAINS[name]
     needs_flag = name == "only the broker's certificate"  # librdkafka can't set OpenSSL's PARTIAL_CHAIN
-    assert await judge(case, Tls(case.ca)) == (case.is_accepted, case.is_accepted and not needs_flag)
+    assert judge(case, Tls(case.ca)) == (case.is_accepted, case.is_accepted and not needs_flag)
 
 
 @pytest.mark.parametrize("case", NAMES.values(), ids=NAMES)
-async def test_a_name_gets_the_verdict_of_java(case: Case) -> None:
+def test_a_name_gets_the_verdict_of_java(case: Case) -> None:
     context, name = load_context(Tls(case.ca)), name_for_tls(case.host)
     verdict = nullcontext() if case.is_accepted else pytest.raises(ssl.SSLError, match="Hostname mismatch")
     with present(case.chain) as (port, _), socket.create_connection(("127.0.0.1", port)) as plain, verdict:
         context.wrap_socket(plain, server_hostname=name).close()
 
 
-async def test_both_follow_brokers_that_change_between_cas_of_one_name() -> None:
+def test_both_follow_brokers_that_change_between_cas_of_one_name() -> None:
     old, new = (omit("KeyIdentifier", create_authority()) for _ in range(2))
     for issuer in (old, new, old):
         case = Case([omit("KeyIdentifier", issue(issuer), issuer)], [new, old])
-        assert await judge(case, Tls(case.ca)) == (True, True)
+        assert judge(case, Tls(case.ca)) == (True, True)
 
 
-async def test_the_bundle_completes_the_chain_of_a_lone_client_certificate() -> None:
+def test_the_bundle_completes_the_chain_of_a_lone_client_certificate() -> None:
     root = create_authority("root")
     upper = create_authority("upper", issuer=root)
     lower = create_authority("lower", issuer=upper)
     case, user = Case([issue(root)], [root, upper, lower]), issue(lower)
-    assert await judge(case, Tls(case.ca, user.pem, user.key_pem), root.pem) == (True, True)
+    assert judge(case, Tls(case.ca, user.pem, user.key_pem), root.pem) == (True, True)
 
 
 @pytest.fixture
@@ -81,17 +80,16 @@ def system(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
 
 
 @pytest.mark.parametrize(("file", "is_trusted"), [("bundle.pem", True), ("e01009c6.0", True), ("other.pem", False)])
-async def test_both_find_the_same_cas_of_the_system(system: Path, file: str, is_trusted: bool) -> None:
+def test_both_find_the_same_cas_of_the_system(system: Path, file: str, is_trusted: bool) -> None:
     """In a folder, OpenSSL finds a CA by the hash of its name."""
     case = CHAINS["only the issuing CA"]
     (system / file).write_text(case.ca)
-    assert await judge(case, Tls()) == (is_trusted, is_trusted)
+    assert judge(case, Tls()) == (is_trusted, is_trusted)
 
 
-async def test_the_file_for_librdkafka_ends_with_the_properties() -> None:
+def test_the_file_for_librdkafka_ends_with_the_properties() -> None:
     properties = build_properties(Login(Tls(create_authority().pem)))
-    descriptor = int(properties["ssl.ca.location"].rpartition("/")[2])
-    assert os.fstat(descriptor).st_size > 0
+    path = Path(os.fsdecode(properties["ssl.ca.location"].encode()))  # a copy of the text
+    assert "CERTIFICATE" in path.read_text()
     del properties
-    with pytest.raises(OSError, match="Bad file descriptor"):
-        os.fstat(descriptor)
+    assert not path.exists()

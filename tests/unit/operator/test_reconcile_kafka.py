@@ -4,6 +4,7 @@ import base64
 
 import pytest
 
+from sharedlogkv_operator.core.children.kafka_settings import parse_applied_kafka_spec
 from sharedlogkv_operator.core.errors import KafkaBusy, KafkaRefused, KafkaUnavailable, KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.model.conditions import ConditionStatus
 from sharedlogkv_operator.core.reasons import Reason
@@ -99,6 +100,22 @@ async def test_a_failed_login_reads_the_rotated_secret_and_reports_no_problem() 
     set_interference(world, failing("describe_topic", KafkaRefused("wrong password", reason=Reason.KAFKA_LOGIN_FAILED)))
     assert not (await world.reconcile()).was_tried
     assert world.take_writes() == []
+
+
+async def test_a_secret_with_the_key_of_its_ca_is_not_mounted_whole() -> None:
+    world = World()
+    world.create(spec=LOGIN)
+    put_secrets(world)
+    world.kube.secrets["demo", "ca"]["data"]["ca.key"] = "a2V5"
+    await world.reconcile()
+    tls = {**LOGIN["kafka"]["tls"], "trustReplacedCAs": True}
+    world.kube.change_spec("demo", "store", kafka={**LOGIN["kafka"], "tls": tls})
+    await world.reconcile()
+    assert "ca.key of the Secret ca has a private key" in world.condition("TopicReady").message
+    assert parse_applied_kafka_spec(world.deployment, "").replaced_cas_secret is None
+    put_secrets(world)
+    await world.reconcile()
+    assert parse_applied_kafka_spec(world.deployment, "").replaced_cas_secret == "ca"
 
 
 async def test_a_new_secret_is_found_although_the_cache_lacks_it() -> None:
