@@ -67,7 +67,8 @@ class Connections:
                             raise
                 return await link.connection()
         except TimeoutError as error:
-            raise ConnectionError(link.problem) from error
+            tokens = self._security.tokens
+            raise ConnectionError(link.problem) from (tokens.explain_wait() if tokens.problem else error)
 
     async def _find_brokers(self) -> Sequence[Address]:
         """Return the brokers of the cluster, as the first bootstrap address that answers names them."""

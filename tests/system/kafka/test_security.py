@@ -181,6 +181,7 @@ async def test_a_password_that_kafka_learns_of_late_costs_no_working_connection(
     log = connect(user)
     await log.open()
     await append(log, Entry(b"a", b"1"))
+    await log.end()  # opens the queries' connection to the leader, as each replica does at its start
     password_of(user).write_text("second")
     assert await log.end() == 1
     await append(log, Entry(b"b", b"2"))

@@ -72,7 +72,8 @@ class ChangeSender:
         """Send a change to the cluster of `broker`, and wait for the answer. Raises `AdminError`."""
         if self._idle is not None and self._idle[0].credentials != credentials:
             self._destroy_idle()
-        client = self._take_idle() or await asyncio.to_thread(self._create, broker, credentials, timeouts)
+        if (client := self._take_idle()) is None:
+            client = await asyncio.to_thread(self._create, broker, credentials, timeouts)
         was_answered = False
         try:
             [answer] = change(client.handle, timeouts.total_seconds).values()

@@ -71,6 +71,7 @@ class ConnectionProgress:
         """Raise `TimeoutError` after `seconds` without progress. Progress adds `EXTENSION_SECONDS` at most."""
         loop = asyncio.get_running_loop()
         began = loop.time()
+        timer: asyncio.TimerHandle
 
         def check() -> None:
             nonlocal timer
