@@ -1,7 +1,5 @@
 """Decodes the verified batches of a fetch, a few records at a time. Only one batch is decompressed at once."""
 
-import struct
-import sys
 from collections.abc import Iterator
 from typing import Any, Final, final
 
@@ -10,7 +8,7 @@ from aiokafka.record.default_records import DefaultRecordBatch
 from sharedlogkv_replica.core.records import Batch, LogRecord, Offset, OriginList, Position
 from sharedlogkv_replica.log.base import REV_HEADER, TIME_HEADER, USER_HEADER
 from sharedlogkv_replica.log.kafka.split import Split
-from sharedlogkv_replica.log.kafka.unpack import CODEC_MASK, FLAGS_AT, FORMAT_AT, MALFORMED, unpack
+from sharedlogkv_replica.log.kafka.unpack import CODEC_MASK, MALFORMED, PADDING_BYTES, allocate, pad, unpack
 
 BATCH_BYTES: Final = 1 << 20
 """A result of `take` ends with the record that reaches this size."""
@@ -18,9 +16,8 @@ BATCH_BYTES: Final = 1 << 20
 SMALL_BATCH_BYTES: Final = 1 << 20
 """`take` decompresses batches up to this size."""
 
-_UNPACK_COST_RECORDS: Final = 20  # Opening a compressed batch takes as long as decoding this many records.
+_UNPACK_COST_RECORDS: Final = 10  # Opening a compressed batch takes as long as decoding this many records.
 _TIME_DIGITS: Final = 15
-_read_offsets: Final = struct.Struct(">q15xi").unpack_from  # the first offset, and the delta of the last
 
 
 @final
@@ -45,7 +42,7 @@ class Decoder:
         self.damage = ""
         self.damage_start = 0
         self._split: Final = split
-        self._view: Final = memoryview(split.data)
+        self._buffer: memoryview | None = None  # for small compressed batches
         self._position = split.start
         self._index = 0  # in the bounds, of the next batch
         self._records: Iterator[Any] | None = None  # the rest of the current batch
@@ -87,27 +84,29 @@ class Decoder:
         """Decompress the current batch. This may take long, and releases the GIL."""
         self.needs_unpacking = False
         try:
-            self._records = unpack(self._slice_batch(), sys.maxsize)
+            self._records = unpack(self._slice_batch())
         except MALFORMED as error:
             self._fail(error)
 
     def _slice_batch(self) -> memoryview:
-        bounds = self._split.bounds
-        return self._view[bounds[self._index - 2] : bounds[self._index - 1]]
+        data, bounds = self._split.data, self._split.bounds
+        at, after = bounds[self._index - 2], bounds[self._index - 1]
+        return data[at:after] if after + PADDING_BYTES <= len(data) else pad(data[at:after])
 
     def _open_next(self) -> None:
-        data, at = self._split.data, self._split.bounds[self._index]
+        offset, _, _, version, _, flags, last_delta = self._split.read_header(self._split.bounds[self._index])
         self._index += 2
-        offsets: tuple[int, int] = _read_offsets(data, at)
-        is_old = data[at + FORMAT_AT] < 2
-        self._batch_start = self._position if is_old else offsets[0]
-        self._batch_end = offsets[0] + 1 + (0 if is_old else offsets[1])
-        if not is_old and not data[at + FLAGS_AT] & CODEC_MASK:
+        is_old = version < 2  # Its offset is that of its last record.
+        self._batch_start = self._position if is_old else offset
+        self._batch_end = offset + 1 + (0 if is_old else last_delta)
+        if not is_old and not flags & CODEC_MASK:
             self._records = iter(DefaultRecordBatch(self._slice_batch()))  # as `unpack`, which is not compiled
             return
         self._left_records -= _UNPACK_COST_RECORDS
+        if self._buffer is None:
+            self._buffer = allocate(SMALL_BATCH_BYTES)
         try:
-            self._records = unpack(self._slice_batch(), SMALL_BATCH_BYTES)
+            self._records = unpack(self._slice_batch(), self._buffer)
         except MALFORMED:
             self.needs_unpacking = True
 

@@ -12,19 +12,23 @@ cover a batch's offset, and compaction leaves gaps between batches. So an offset
 
 import struct
 import zlib
-from typing import Final, final
+from typing import Any, Final, TypeAlias, final
 
 from aiokafka.record.util import calc_crc32c
 
 from sharedlogkv_replica.log.base import BATCH_OVERHEAD_BYTES
-from sharedlogkv_replica.log.kafka.unpack import FORMAT_AT, MALFORMED, PADDING_BYTES, PREFIX_BYTES, unpack
+from sharedlogkv_replica.log.kafka.unpack import FORMAT_AT, MALFORMED, PREFIX_BYTES, pad, unpack
 
 STEP_BATCHES: Final = 2000
 STEP_BYTES: Final = 2 << 20
 """The work of one step. It takes about 2 ms."""
 
-# offset, length, leader epoch, format, checksum, flags, last offset delta
-_read_header: Final = struct.Struct(">qiibIhi").unpack_from
+Header: TypeAlias = tuple[int, int, int, int, int, int, int]
+"""Offset, length, leader epoch, format, checksum, flags, and the delta of the last offset, as format 2 has them."""
+
+_unpack_header: Final = struct.Struct(">qiibIhi").unpack_from
+_HEADER_BYTES: Final = 27
+_compute_checksum: Final[Any] = calc_crc32c  # It takes a view, although its type says otherwise.
 _CHECKED_FROM: Final = 21
 _PRODUCER_AT: Final = 43
 _SMALLEST_OLD_BYTES: Final = 26
@@ -44,7 +48,7 @@ class Split:
         aborted: the producer id and the first offset of each aborted transaction.
 
     Attributes:
-        data: the data with padding.
+        data: as given.
         start: as given.
         bounds: for each batch with records to read, the index in `data` of its first byte and that after its last.
         end: the position after the last verified batch.
@@ -58,7 +62,7 @@ class Split:
     """
 
     def __init__(self, data: memoryview, start: int, log_end: int, aborted: tuple[tuple[int, int], ...]) -> None:
-        self.data: Final = b"".join((data, bytes(PADDING_BYTES)))
+        self.data: Final = data
         self.start: Final = start
         self.bounds: Final[list[int]] = []
         self.end = start
@@ -88,16 +92,21 @@ class Split:
                 break
         return True
 
+    def read_header(self, at: int) -> Header:
+        """Return the header at this index of `data`. Bytes beyond the end count as 0."""
+        if at + _HEADER_BYTES <= self._size_bytes:
+            return _unpack_header(self.data, at)
+        return _unpack_header(bytes(self.data[at:]) + bytes(_HEADER_BYTES))
+
     def _take_batch(self) -> bool:
         data, at = self.data, self._at
-        header: tuple[int, int, int, int, int, int, int] = _read_header(data, at)
-        offset, length, epoch, version, checksum, flags, last_delta = header
+        offset, length, epoch, version, checksum, flags, last_delta = self.read_header(at)
         after = at + PREFIX_BYTES + length
         if at + PREFIX_BYTES > self._size_bytes or after > self._size_bytes:
             self.is_cut = at < self._size_bytes
             return False
         if version == 2 and after - at >= BATCH_OVERHEAD_BYTES:
-            is_whole = last_delta >= 0 and checksum == calc_crc32c(data[at + _CHECKED_FROM : after])
+            is_whole = last_delta >= 0 and checksum == _compute_checksum(data[at + _CHECKED_FROM : after])
         elif 0 <= version < 2 and after - at >= _SMALLEST_OLD_BYTES:  # Its checksum stands in the epoch's place.
             is_whole = epoch & 0xFFFFFFFF == zlib.crc32(data[at + FORMAT_AT : after])
             epoch, flags, last_delta = -1, 0, 0
@@ -141,7 +150,7 @@ class Split:
         producer = int.from_bytes(self.data[producer_at : producer_at + 8], "big", signed=True)
         if not flags & _CONTROL:
             return producer in self._aborting
-        if producer in self._aborting and _is_abort_marker(memoryview(self.data)[self._at : after]):
+        if producer in self._aborting and _is_abort_marker(self.data[self._at : after]):
             self._aborting.remove(producer)
         return True
 
@@ -165,7 +174,7 @@ class Split:
 
 def _is_abort_marker(batch: memoryview) -> bool:
     try:
-        record = next(unpack(batch, STEP_BYTES), None)
+        record = next(unpack(pad(batch)), None)
     except MALFORMED:
         return False
     return record is not None and (record.key or b"")[2:4] == _ABORT_TYPE  # after the key's version

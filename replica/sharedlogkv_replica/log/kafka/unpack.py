@@ -24,11 +24,12 @@ MALFORMED: Final = (ValueError, OverflowError, struct.error, CorruptRecordExcept
 
 PREFIX_BYTES: Final = 12  # the offset and the length
 FORMAT_AT: Final = 16
-FLAGS_AT: Final = 22
+_FLAGS_AT: Final = 22
 CODEC_MASK: Final = 0x07
 _APPEND_TIME: Final = 0x08
 
 _GZIP, _SNAPPY, _LZ4, _ZSTD = 1, 2, 3, 4
+_LIBRARIES: Final[dict[int, Any]] = {_GZIP: cramjam.gzip, _LZ4: cramjam.lz4, _ZSTD: cramjam.zstd}
 _HIGHEST_RATIOS: Final = {_GZIP: 1032, _SNAPPY: 32, _LZ4: 256}
 ZSTD_LIMIT_BYTES: Final = 100_000_000
 """As in librdkafka. zstd could expand one batch to many GB."""
@@ -48,30 +49,39 @@ class _OldRecord(NamedTuple):
     headers: Sequence[tuple[str, bytes | None]]
 
 
-def unpack(batch: memoryview, limit_bytes: int) -> Iterator[Any]:
-    """Return the records of a batch. Raise one of `MALFORMED`, also if they exceed `limit_bytes`."""
+def pad(data: memoryview) -> memoryview:
+    """Return a copy that `PADDING_BYTES` follow."""
+    return memoryview(b"".join((data, bytes(PADDING_BYTES))))[:-PADDING_BYTES]
+
+
+def allocate(size_bytes: int) -> memoryview:
+    """Return a padded buffer. It takes memory only where it is written."""
+    return memoryview(mmap.mmap(-1, size_bytes + PADDING_BYTES, mmap.MAP_PRIVATE))[:-PADDING_BYTES]
+
+
+def unpack(batch: memoryview, buffer: memoryview | None = None) -> Iterator[Any]:
+    """Return a padded batch's records. Raise one of `MALFORMED`, also if they exceed a `buffer` from `allocate`."""
     if batch[FORMAT_AT] < 2:
-        return _unpack_old(batch, limit_bytes)
-    if codec := batch[FLAGS_AT] & CODEC_MASK:
-        batch = _decompress(codec, batch[BATCH_OVERHEAD_BYTES:], limit_bytes, bytes(batch[:BATCH_OVERHEAD_BYTES]))
-        batch[FLAGS_AT] &= ~CODEC_MASK
+        return _unpack_old(batch, buffer)
+    if codec := batch[_FLAGS_AT] & CODEC_MASK:
+        batch = _decompress(codec, batch[BATCH_OVERHEAD_BYTES:], buffer, bytes(batch[:BATCH_OVERHEAD_BYTES]))
+        batch[_FLAGS_AT] &= ~CODEC_MASK
     return iter(DefaultRecordBatch(batch))
 
 
-def _decompress(codec: int, data: memoryview, limit_bytes: int, header: bytes = b"") -> memoryview:
-    """Return `header` and the decompressed data. The mapping takes memory only where it is written."""
+def _decompress(codec: int, data: memoryview, output: memoryview | None, header: bytes = b"") -> memoryview:
+    """Return `header` and the decompressed data."""
     if not _GZIP <= codec <= _ZSTD:
         raise ValueError(f"the compression {codec} is unknown")
-    limit_bytes = min(limit_bytes, ZSTD_LIMIT_BYTES if codec == _ZSTD else _HIGHEST_RATIOS[codec] * len(data))
     end = len(header)
-    output = memoryview(mmap.mmap(-1, end + limit_bytes + PADDING_BYTES, mmap.MAP_PRIVATE))[:-PADDING_BYTES]
+    if output is None:
+        output = allocate(end + (ZSTD_LIMIT_BYTES if codec == _ZSTD else _HIGHEST_RATIOS[codec] * len(data)))
     output[:end] = header
     if codec == _SNAPPY:
         for block in _split_snappy(data):
             end += cramjam.snappy.decompress_raw_into(block, output[end:])
     else:
-        library: Any = {_GZIP: cramjam.gzip, _LZ4: cramjam.lz4, _ZSTD: cramjam.zstd}[codec]
-        end += library.decompress_into(data, output[end:])
+        end += _LIBRARIES[codec].decompress_into(data, output[end:])
     return output[:end]
 
 
@@ -87,14 +97,14 @@ def _split_snappy(data: memoryview) -> Iterator[memoryview]:
         rest = rest[end:]
 
 
-def _unpack_old(message: memoryview, limit_bytes: int) -> Iterator[_OldRecord]:
+def _unpack_old(message: memoryview, buffer: memoryview | None) -> Iterator[_OldRecord]:
     outer, _ = _read_old(message)
     codec, value = message[FORMAT_AT + 1] & CODEC_MASK, outer.value or b""
     if not codec:
         return iter([outer])
     if codec == _LZ4 and message[FORMAT_AT] == 0:  # The checksum of its frame's header is wrong (KIP-57).
         value = value[:6] + xxhash.xxh32_digest(value[4:6])[2:3] + value[7:]
-    rest = _decompress(codec, memoryview(value), limit_bytes)
+    rest = _decompress(codec, memoryview(value), buffer)
     records = []
     while rest:
         record, rest = _read_old(rest)
