@@ -179,5 +179,5 @@ CASES: Final = {
     "java-pem": Case(_java_pem, "invalid credentials"),
     "java-pkcs12": Case(_java_pkcs12, r"keystore.p12 .* its password is wrong"),
     "librdkafka-pem": Case(_librdkafka_pem, "token endpoint .* 401 invalid_client", "token endpoint .* 503"),
-    "librdkafka-pkcs12": Case(_librdkafka_pkcs12, "closed; check .* another client certificate"),
+    "librdkafka-pkcs12": Case(_librdkafka_pkcs12, "has failed.*; check .* another client certificate"),
 }
