@@ -6,9 +6,10 @@ import pytest
 
 from sharedlogkv.kafka.admin.client import Admin
 from sharedlogkv.kafka.cluster.handshake import LoginRefused
+from sharedlogkv.kafka.tokens import TokenSource
 from sharedlogkv.network.steps import Step
 from sharedlogkv_replica.kafka_check.connections import Connections
-from sharedlogkv_replica.log.kafka.security import PLAINTEXT
+from sharedlogkv_replica.log.kafka.security import PLAINTEXT, KafkaSecurity
 from tests.support.log.virtual_admin import AdminCluster
 from tests.support.log.virtual_cluster import FIRST, SECOND
 from tests.support.virtual_time import run as run_virtual
@@ -56,4 +57,12 @@ def test_a_lost_connection_is_tried_again_but_a_rejected_login_is_not(cluster):
     assert check(SECOND).startswith("ok")
     cluster.faults = [(Step.LOGIN, LoginRefused("wrong password"))]
     with pytest.raises(ConnectionError, match="wrong password"):
+        check(SECOND)
+
+
+@pytest.mark.usefixtures("cluster")
+def test_a_silent_token_endpoint_is_not_blamed_on_the_broker(monkeypatch):
+    monkeypatch.setattr(KafkaSecurity, "read_credentials", lambda _: asyncio.sleep(3600))
+    monkeypatch.setattr(TokenSource, "problem", "there is no token")
+    with pytest.raises(ConnectionError, match=r"^the token endpoint has not answered yet; check this service"):
         check(SECOND)
