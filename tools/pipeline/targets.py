@@ -36,8 +36,8 @@ COMPILED_TESTS: Final = (
 
 NEWEST_PYTHON_TESTS: Final = (
     "tests/integration/tls",
-    *(f"tests/integration/cli/test_{name}.py" for name in ("commands", "quick_get", "run")),
-    *(f"tests/integration/client/test_{name}.py" for name in ("blocking", "closing", "forks", "requests", "watches")),
+    *(f"tests/integration/cli/test_{name}.py" for name in ("commands", "quick_get")),
+    *(f"tests/integration/client/test_{name}.py" for name in ("blocking", "closing", "forks", "requests")),
     "tests/integration/test_oauth_tokens.py",
     *(f"tests/unit/{name}" for name in ("cli", "client", "inputs")),
 )
