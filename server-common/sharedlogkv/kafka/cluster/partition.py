@@ -71,7 +71,7 @@ class Partition:
         self.leader: Leader | None = None
         self.metadata = Metadata({}, {})
         self._last_leader: Address | None = None  # not asked, because it would be the last to learn of its successor
-        self._search_began = self._searched_at = -math.inf  # by the event loop's clock
+        self._described_at = self._search_began = self._searched_at = -math.inf  # by the event loop's clock
 
     async def describe(self) -> Metadata:
         """Ask a broker for the topic, and note the leader. The caller limits the time.
@@ -86,12 +86,11 @@ class Partition:
             raise TopicError(self.topic, metadata.error_code)
         if metadata.error_code != 0:
             raise ConnectionError(f"the broker answers {KafkaError(metadata.error_code).name()} for {self.topic}")
-        found = metadata.partitions.get(self.number)
-        is_same_topic = metadata.topic_id == self.metadata.topic_id
-        if found and self.leader and is_same_topic and found.leader_epoch < self.leader.epoch:
-            self.brokers.prefer_another()  # This broker is behind.
+        if self._is_behind(metadata):
+            self.brokers.prefer_another()
             return metadata
-        self.metadata, self.leader = metadata, None
+        self.metadata, self.leader, self._described_at = metadata, None, asyncio.get_running_loop().time()
+        found = metadata.partitions.get(self.number)
         if found and (address := metadata.brokers.get(found.leader_id)):
             self.leader, self._last_leader = Leader(address, found.leader_epoch), address
         return metadata
@@ -117,6 +116,17 @@ class Partition:
     def while_led_by(self, leader: Address, *, after_seconds: float) -> AbstractAsyncContextManager[None]:
         """End the block with `ConnectionError` once another broker leads. Asking begins after `after_seconds`."""
         return unless_replaced(leader, self.wait_for_other_leader, after_seconds=after_seconds)
+
+    def _is_behind(self, metadata: Metadata) -> bool:
+        """Return whether an answer is older than the last one.
+
+        An epoch really falls if Kafka is restored from a backup. Then the known leader fails, and no broker names it.
+        """
+        found, known = metadata.partitions.get(self.number), self.metadata.partitions.get(self.number)
+        if found is None or known is None or metadata.topic_id != self.metadata.topic_id:
+            return False
+        is_recent = asyncio.get_running_loop().time() < self._described_at + SECOND_OPINION_SECONDS
+        return found.leader_epoch < known.leader_epoch and (is_recent or self.leader is not None)
 
     async def _search(self) -> Leader:
         now = asyncio.get_running_loop().time()

@@ -80,3 +80,13 @@ async def test_a_dead_bootstrap_address_is_not_preferred_to_the_broker_to_avoid(
     for _ in range(10):
         await brokers.ask(lambda connection: connection.read_versions(), avoid=SECOND)
     assert now() == pytest.approx(1, abs=0.01)
+
+
+@in_virtual_time
+async def test_a_fallen_epoch_counts_only_after_seconds():
+    cluster = VirtualCluster(elected_at=0)
+    partition = Partition(cluster.build_brokers(), "t")
+    partition.forget_leader((await partition.find_leader()).address)
+    cluster.elected_at = 3600
+    await partition.wait_for_other_leader(SECOND)
+    assert (partition.leader, round(now())) == ((FIRST, 0), 3)
