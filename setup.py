@@ -153,9 +153,9 @@ COMPILED = (
     "http_server/server_state",
     "http_server/urls",
     #
-    "log/kafka/decode",
     "log/kafka/encode",
-    "log/kafka/split",
+    "log/kafka/read/decode",
+    "log/kafka/read/split",
     #
     "peers/client_connection",
     "peers/forwarded_writes",

@@ -12,7 +12,7 @@ import time
 from confluent_kafka import Consumer, TopicPartition
 
 from sharedlogkv_replica.core.records import START
-from sharedlogkv_replica.log.kafka.reader import BATCH_RECORDS
+from sharedlogkv_replica.log.kafka.read.reader import BATCH_RECORDS
 
 PROPERTIES = {
     "group.id": "sharedlogkv",  # librdkafka requires one

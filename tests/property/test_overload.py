@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from sharedlogkv_replica.core.health.overload import MAX_SHED_SHARE, is_urgent, share_to_shed
-from sharedlogkv_replica.log.kafka.reader import BATCH_RECORDS, TURN_BATCHES
+from sharedlogkv_replica.log.kafka.read.reader import BATCH_RECORDS, TURN_BATCHES
 from sharedlogkv_replica.replication.follow.follower import URGENT_BATCHES
 from sharedlogkv_replica.replication.follow.load_shedding import CHECK_SECONDS
 

@@ -19,8 +19,8 @@ from sharedlogkv.kafka.cluster.partition import Partition
 from sharedlogkv.network.steps import Step
 from sharedlogkv_replica.errors import ReplicaError
 from sharedlogkv_replica.log.counters import LogCounters
-from sharedlogkv_replica.log.kafka.fetch_requests import EPOCH_END_KEY, FETCH_KEY
-from sharedlogkv_replica.log.kafka.reader import KafkaReader
+from sharedlogkv_replica.log.kafka.read.fetch_requests import EPOCH_END_KEY, FETCH_KEY
+from sharedlogkv_replica.log.kafka.read.reader import KafkaReader
 from tests.support.log.record_batches import CONTROL, TRANSACTIONAL, build_stored
 from tests.support.log.virtual_cluster import ADDRESSES, ROUND_TRIPS, Wire, frame, now
 

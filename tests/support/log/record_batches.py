@@ -7,8 +7,8 @@ from aiokafka import codec as codecs
 from aiokafka.record.default_records import DefaultRecordBatchBuilder
 from crc32c import crc32c
 
-from sharedlogkv_replica.log.kafka.decode import Decoder
-from sharedlogkv_replica.log.kafka.split import Split
+from sharedlogkv_replica.log.kafka.read.decode import Decoder
+from sharedlogkv_replica.log.kafka.read.split import Split
 
 GZIP, SNAPPY, LZ4, ZSTD, APPEND_TIME, TRANSACTIONAL, CONTROL = 1, 2, 3, 4, 0x08, 0x10, 0x20
 HEADER_BYTES = 61

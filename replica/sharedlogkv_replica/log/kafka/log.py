@@ -2,7 +2,7 @@
 
 Three parts share one client of the cluster:
 
-- Our own reader fetches (`reader`).
+- Our own reader fetches (`read/`).
 - Our own writers append (`writer`, and `log/fenced_writer.py` for a leader).
 - The admin client queries the topic, and owns the connections (`topic_queries`).
 
@@ -51,7 +51,7 @@ from sharedlogkv_replica.log.kafka.delivery import BatchDelivery
 from sharedlogkv_replica.log.kafka.fence_check import FenceCheck
 from sharedlogkv_replica.log.kafka.partition_leader import PartitionLeader
 from sharedlogkv_replica.log.kafka.preconnector import Preconnector
-from sharedlogkv_replica.log.kafka.reader import KafkaReader
+from sharedlogkv_replica.log.kafka.read.reader import KafkaReader
 from sharedlogkv_replica.log.kafka.security import PLAINTEXT, KafkaSecurity
 from sharedlogkv_replica.log.kafka.topic_queries import TopicQueries, is_topic_missing
 from sharedlogkv_replica.log.kafka.topic_settings import (

@@ -7,9 +7,9 @@ import pytest
 from aiokafka import codec as codecs
 
 from sharedlogkv_replica.core.records import USER_LIMIT_BYTES, Origin
-from sharedlogkv_replica.log.kafka.decode import BATCH_BYTES, Decoder
-from sharedlogkv_replica.log.kafka.split import STEP_BATCHES, Split
-from sharedlogkv_replica.log.kafka.unpack import ZSTD_LIMIT_BYTES
+from sharedlogkv_replica.log.kafka.read.decode import BATCH_BYTES, Decoder
+from sharedlogkv_replica.log.kafka.read.split import STEP_BATCHES, Split
+from sharedlogkv_replica.log.kafka.read.unpack import ZSTD_LIMIT_BYTES
 from tests.support.log.record_batches import (
     APPEND_TIME,
     GZIP,

@@ -2,7 +2,12 @@
 
 import pytest
 
-from sharedlogkv_replica.log.kafka.fetch_size import FAR_FETCH_BYTES, MIN_FETCH_BYTES, NEAR_FETCH_BYTES, choose_size
+from sharedlogkv_replica.log.kafka.read.fetch_size import (
+    FAR_FETCH_BYTES,
+    MIN_FETCH_BYTES,
+    NEAR_FETCH_BYTES,
+    choose_size,
+)
 
 
 def settle(size_bytes=NEAR_FETCH_BYTES, *, round_trip_seconds=0.001, rate=1e9, backlog_bytes=1 << 30, **facts):

@@ -8,8 +8,8 @@ from confluent_kafka import KafkaError
 
 from sharedlogkv.network.steps import Step
 from sharedlogkv_replica.errors import LogRefused, LogTruncated, LogUnavailable
-from sharedlogkv_replica.log.kafka.fetch_source import FALLEN_EPOCH_SECONDS
 from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location
+from sharedlogkv_replica.log.kafka.read.fetch_source import FALLEN_EPOCH_SECONDS
 from sharedlogkv_replica.log.kafka.security import KafkaSecurity
 from sharedlogkv_replica.log.own_batches import OwnBatches
 from tests.support.log.fetched_cluster import NEAR_ID, FetchedCluster

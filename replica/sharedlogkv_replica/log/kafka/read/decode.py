@@ -7,8 +7,8 @@ from aiokafka.record.default_records import DefaultRecordBatch
 
 from sharedlogkv_replica.core.records import Batch, LogRecord, Offset, OriginList, Position
 from sharedlogkv_replica.log.base import REV_HEADER, TIME_HEADER, USER_HEADER
-from sharedlogkv_replica.log.kafka.split import Split
-from sharedlogkv_replica.log.kafka.unpack import CODEC_MASK, MALFORMED, PADDING_BYTES, allocate, pad, unpack
+from sharedlogkv_replica.log.kafka.read.split import Split
+from sharedlogkv_replica.log.kafka.read.unpack import CODEC_MASK, MALFORMED, PADDING_BYTES, allocate, pad, unpack
 
 BATCH_BYTES: Final = 1 << 20
 """A result of `take` ends with the record that reaches this size."""

@@ -17,7 +17,7 @@ from typing import Any, Final, TypeAlias, final
 from aiokafka.record.util import calc_crc32c
 
 from sharedlogkv_replica.log.base import BATCH_OVERHEAD_BYTES
-from sharedlogkv_replica.log.kafka.unpack import FORMAT_AT, MALFORMED, PREFIX_BYTES, pad, unpack
+from sharedlogkv_replica.log.kafka.read.unpack import FORMAT_AT, MALFORMED, PREFIX_BYTES, pad, unpack
 
 STEP_BATCHES: Final = 2000
 STEP_BYTES: Final = 2 << 20

@@ -1,17 +1,4 @@
-"""Reads one partition from a position on, on the event loop (ADR 46).
-
-| module | task |
-|---|---|
-| `reader` | yields small batches, while a task fetches the next part of the log |
-| `fetcher`, `fetch_size` | decide when and how much to fetch, and when to skip damage |
-| `fetch_source`, `nearest_broker` | choose the broker, retry without a limit, and notice lost records |
-| `fetch_stall`, `read_outage` | notice a stalled connection, and report an outage |
-| `fetch_requests` | encodes the requests |
-| `split` | verifies the batches of an answer, and leaves out aborted transactions |
-| `decode`, `unpack` | turn these batches into records |
-
-The memory holds two fetches as the broker has sent them, one decompressed batch, and the last yielded records.
-"""
+"""Yields the records of a partition in small batches, while a task fetches the next part of the log."""
 
 import asyncio
 import logging
@@ -22,10 +9,10 @@ from sharedlogkv.kafka.cluster.partition import Partition
 from sharedlogkv_replica.core.records import START, Batch, Position
 from sharedlogkv_replica.errors import LogUnavailable, ReplicaError
 from sharedlogkv_replica.log.counters import LogCounters
-from sharedlogkv_replica.log.kafka.decode import Decoder
-from sharedlogkv_replica.log.kafka.fetch_source import FetchSource, LastBatch
-from sharedlogkv_replica.log.kafka.fetcher import Fetcher, Skip
-from sharedlogkv_replica.log.kafka.split import Split
+from sharedlogkv_replica.log.kafka.read.decode import Decoder
+from sharedlogkv_replica.log.kafka.read.fetch_source import FetchSource, LastBatch
+from sharedlogkv_replica.log.kafka.read.fetcher import Fetcher, Skip
+from sharedlogkv_replica.log.kafka.read.split import Split
 from sharedlogkv_replica.log.own_batches import OwnBatches
 
 logger = logging.getLogger(__name__)

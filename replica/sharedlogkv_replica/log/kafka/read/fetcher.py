@@ -8,10 +8,10 @@ from typing import Final, NamedTuple
 from sharedlogkv_replica.core.records import START, Position
 from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.kafka.errors import name_of_error
-from sharedlogkv_replica.log.kafka.fetch_requests import ANSWER_LIMIT_BYTES, Fetch, Fetched
-from sharedlogkv_replica.log.kafka.fetch_size import NEAR_FETCH_BYTES, choose_size
-from sharedlogkv_replica.log.kafka.fetch_source import FetchSource, RecordsDeleted
-from sharedlogkv_replica.log.kafka.split import Split
+from sharedlogkv_replica.log.kafka.read.fetch_requests import ANSWER_LIMIT_BYTES, Fetch, Fetched
+from sharedlogkv_replica.log.kafka.read.fetch_size import NEAR_FETCH_BYTES, choose_size
+from sharedlogkv_replica.log.kafka.read.fetch_source import FetchSource, RecordsDeleted
+from sharedlogkv_replica.log.kafka.read.split import Split
 from sharedlogkv_replica.log.own_batches import OwnBatches
 
 FETCH_WAIT_SECONDS: Final = 0.5

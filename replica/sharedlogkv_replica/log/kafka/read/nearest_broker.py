@@ -16,8 +16,8 @@ from typing import Final
 from sharedlogkv.kafka.cluster.link import Link
 from sharedlogkv.kafka.cluster.partition import Partition
 from sharedlogkv_replica.log.counters import LogCounters
-from sharedlogkv_replica.log.kafka.fetch_requests import BrokerError, Fetch, Fetched, send_fetch
-from sharedlogkv_replica.log.kafka.fetch_stall import STALL_SECONDS, abort_stalled, watch_for_stall
+from sharedlogkv_replica.log.kafka.read.fetch_requests import BrokerError, Fetch, Fetched, send_fetch
+from sharedlogkv_replica.log.kafka.read.fetch_stall import STALL_SECONDS, abort_stalled, watch_for_stall
 
 logger = logging.getLogger(__name__)
 

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from typing import Final
 
 from sharedlogkv.kafka.cluster.connection import BrokerConnection
-from sharedlogkv_replica.log.kafka.fetch_requests import Fetch
+from sharedlogkv_replica.log.kafka.read.fetch_requests import Fetch
 
 logger = logging.getLogger(__name__)
 
@@ -29,6 +29,7 @@ def watch_for_stall(connection: BrokerConnection, fetch: Fetch, is_overdue: Call
     """Close the connection if no byte arrives while the answer `is_overdue`. The next connection gets more time."""
     loop, channel = asyncio.get_running_loop(), connection.channel
     seconds = channel.latency.scale(STALL_SECONDS)
+    timer: asyncio.Handle
 
     def check(heard_at: float, silent_checks: int) -> None:
         nonlocal timer

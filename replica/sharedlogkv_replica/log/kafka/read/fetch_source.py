@@ -37,12 +37,12 @@ from sharedlogkv.kafka.cluster.retry_pause import RetryPause
 from sharedlogkv.network.steps import StepFailed
 from sharedlogkv_replica.errors import LogRefused, LogTruncated, LogUnavailable
 from sharedlogkv_replica.log.counters import LogCounters
-from sharedlogkv_replica.log.kafka import fetch_requests
 from sharedlogkv_replica.log.kafka.errors import DENIED, LEADER_MOVED, missing_acl
-from sharedlogkv_replica.log.kafka.fetch_requests import NO_BROKER, BrokerError, Fetch, Fetched
-from sharedlogkv_replica.log.kafka.fetch_stall import watch_for_stall
-from sharedlogkv_replica.log.kafka.nearest_broker import NearestBroker
-from sharedlogkv_replica.log.kafka.read_outage import ReadOutage
+from sharedlogkv_replica.log.kafka.read import fetch_requests
+from sharedlogkv_replica.log.kafka.read.fetch_requests import NO_BROKER, BrokerError, Fetch, Fetched
+from sharedlogkv_replica.log.kafka.read.fetch_stall import watch_for_stall
+from sharedlogkv_replica.log.kafka.read.nearest_broker import NearestBroker
+from sharedlogkv_replica.log.kafka.read.read_outage import ReadOutage
 
 MISSING_TOPIC_SECONDS: Final = 2.0
 FALLEN_EPOCH_SECONDS: Final = 30.0
