@@ -1,6 +1,7 @@
 """A token endpoint behind dead addresses and slow look-ups."""
 
 import asyncio
+import socket
 import threading
 from collections.abc import Iterator
 from contextlib import suppress
@@ -9,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from sharedlogkv.kafka import oauth
-from sharedlogkv.kafka.errors import EndpointUnavailable
+from sharedlogkv.kafka.errors import ClientRefused, EndpointUnavailable
 from sharedlogkv.kafka.login import ClientSecret, OAuthClient
 from sharedlogkv.network import blocking
 from sharedlogkv_operator.clients.access_tokens import AccessTokens
@@ -43,6 +44,26 @@ def test_a_second_attempt_passes_a_silent_handshake(server: TokenServer, monkeyp
     with silent_port(accepts=True) as silent:
         resolve_names(monkeypatch, {HOST: [silent, server.server_port]})
         assert oauth.request_token(build_client(server), str, 60).text in server.tokens
+
+
+def test_the_refusal_of_a_replay_does_not_end_the_other_attempt(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(blocking, "SECOND_ATTEMPT_RATIO", 0.001)  # only shortens the test
+    both_have_sent = threading.Barrier(2, timeout=60)
+    threads: dict[int, threading.Thread] = {}
+
+    def send_assertion(sock: socket.socket) -> str:
+        with sock:
+            port = sock.getpeername()[1]
+        threads[port] = threading.current_thread()
+        both_have_sent.wait()
+        if port == overtaken:
+            raise ClientRefused("the assertion has been used")
+        threads[overtaken].join(60)
+        return "token"
+
+    with silent_port(accepts=True) as overtaken, silent_port(accepts=True) as other:
+        resolve_names(monkeypatch, {HOST: [overtaken, other]})
+        assert blocking.reach_server(HOST, overtaken, send_assertion) == "token"
 
 
 def test_the_request_after_a_failure_takes_the_next_address(

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import Future, as_completed, wait
 from contextlib import asynccontextmanager, contextmanager
 from contextvars import ContextVar
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Final, Generic, TypeVar
 
@@ -35,6 +35,7 @@ class _Server:
 
 
 _find_server: Final = lru_cache(maxsize=256)(_Server)
+"""Returns the same object for a host and port, so `first_address` outlasts a call."""
 
 
 def reach_server(
@@ -66,9 +67,9 @@ def reach_server(
     numbers = {first: number}
     if not wait([first], step_seconds * SECOND_ATTEMPT_RATIO).done:
         numbers[race.start(number + 1, lambda _message: None)] = number + 1
-    decisive = next(each for each in as_completed(numbers) if each is first or each.exception() is None)
-    race.is_over = True
-    server.first_address = numbers.pop(decisive) + (decisive.exception() is not None)
+    decisive = race.decide(list(numbers))
+    number = numbers.pop(decisive)
+    server.first_address = number if decisive.exception() is None else number + 1
     for loser in numbers:
         loser.add_done_callback(_close_result)
     return decisive.result()
@@ -94,6 +95,19 @@ class _Race(Generic[_T]):
     context: ssl.SSLContext | None
     step_seconds: float
     is_over: bool = False
+    connected: list[Future[_T]] = field(default_factory=list)
+
+    def decide(self, attempts: list[Future[_T]]) -> Future[_T]:
+        """Wait for a successful attempt and return it, or else return the first attempt.
+
+        After the first attempt has failed, only a connected attempt is awaited. Its request may be the reason of the
+        failure: a token endpoint accepts an assertion only once.
+        """
+        for attempt in as_completed(attempts):
+            if attempt is attempts[0] or attempt.exception() is None:
+                break
+        self.is_over = True
+        return next((each for each in as_completed(self.connected[:]) if each.exception() is None), attempts[0])
 
     def start(self, number: int, report: Callable[[str], None]) -> Future[_T]:
         outcome: Future[_T] = Future()
@@ -105,6 +119,7 @@ class _Race(Generic[_T]):
                 with _closing_after_error(sock):
                     if self.is_over:
                         raise ConnectionAbortedError
+                    self.connected.append(outcome)
                     outcome.set_result(self.use(sock))
             except Exception as error:  # noqa: BLE001 # The caller's thread raises it.
                 outcome.set_exception(error)
