@@ -110,7 +110,7 @@ class Endpoint:
                 https.request("POST", target, body, dict(headers))
                 with https.getresponse() as response:
                     status, content = response.status, response.read(RESPONSE_LIMIT_BYTES)
-            # A second attempt may be refused as the replay of an assertion. As an error, it does not end the first.
+            # One of two attempts may be refused as a replay. The refusal is raised here, so the other attempt wins.
             return self._require_success(status, content)
 
         port = HTTPS_PORT if parts.port is None else parts.port

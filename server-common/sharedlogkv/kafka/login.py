@@ -11,10 +11,10 @@ from typing import ClassVar, Final
 
 from sharedlogkv.network.aws_domains import build_domain_pattern
 
-PASSWORD_MECHANISMS: Final = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
 DEFAULT_CLIENT_ID: Final = "sharedlogkv"
 """Quotas and the brokers' logs name a client by its id."""
 
+PASSWORD_MECHANISMS: Final = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
 OAUTHBEARER: Final = "OAUTHBEARER"
 MECHANISMS: Final = (*PASSWORD_MECHANISMS, OAUTHBEARER)
 AWS_AUDIENCE: Final = "sts.amazonaws.com"

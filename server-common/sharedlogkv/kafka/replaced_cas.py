@@ -34,6 +34,8 @@ def add_replaced(current: Content, replaced: list[Content]) -> Content:
 def read_with_replaced(path: Path) -> Content:
     """Return the content of a file, with the CAs that it has replaced. Raise `UnusableFile` as `read_file` does."""
     current, replaced = read_file(path), []
+    if path.name != CURRENT_NAME:
+        return current
     # The kubelet swaps `..data` first, and links new entries into the folder afterwards.
     neighbors = _list_folder(path.parent / "..data") or _list_folder(path.parent)
     for name in list_replaced(path.name, neighbors):

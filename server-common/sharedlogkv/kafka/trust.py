@@ -30,10 +30,10 @@ from sharedlogkv.kafka.login import Tls
 
 _T = TypeVar("_T")
 
-NAMESAKES_LIMIT: Final = 4
+CAS_PER_NAME_LIMIT: Final = 4
 """At most this many CAs of one name are tried. Each one costs a context and a handshake."""
 
-_WRONG_NAMESAKE: Final = (7, 18, 19)
+_WRONG_CA_CODES: Final = (7, 18, 19)
 """OpenSSL's X509_V_ERR numbers after it has taken the wrong CA of a name: a bad signature, or an unknown root."""
 
 _TRUSTED_FOR_SERVERS: Final = bytes.fromhex("300c300a06082b06010505070301")
@@ -96,7 +96,7 @@ async def try_each_ca(context: ssl.SSLContext, connect: Callable[[ssl.SSLContext
         try:
             connection = await connect(candidate)
         except OSError as error:
-            if getattr(error.__cause__, "verify_code", None) not in _WRONG_NAMESAKE:
+            if getattr(error.__cause__, "verify_code", None) not in _WRONG_CA_CODES:
                 raise
             refusals.append(error)
         else:
@@ -125,7 +125,7 @@ def _list_bundles(pem: str, tls: Tls) -> list[str]:
     def is_in_turn(identity: Identity | None, turn: int) -> bool:
         return identity is None or identity.public_key == keys[identity.subject][turn % len(keys[identity.subject])]
 
-    turns = min(NAMESAKES_LIMIT, max(map(len, keys.values()), default=0))
+    turns = min(CAS_PER_NAME_LIMIT, max(map(len, keys.values()), default=0))
     narrower = [[each for each in certificates if is_in_turn(each.identity, turn)] for turn in range(turns)]
     return [_mark_as_trusted(each, tls) for each in (certificates, *(narrower if turns > 1 else ()))]
 

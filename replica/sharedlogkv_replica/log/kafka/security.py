@@ -1,8 +1,7 @@
 """TLS and SASL for connections to Kafka. The certificates, the key and the password come from files.
 
-The files are mounted from a Secret, and change when the Secret is rotated. So they are read for each new client and
-each new connection of the writers. A client that fails is replaced if the files have changed since it was created. A
-client that works stays: Kafka may not know the new password yet, and reads should not stop to find out.
+The files are mounted from a Secret, and change when the Secret is rotated. So they are read for each new connection.
+A connection that works stays: Kafka may not know the new password yet, and reads should not stop to find out.
 """
 
 import asyncio
@@ -211,8 +210,7 @@ class KafkaSecurity:
     def read(self) -> Login:
         """Return the login with the current contents of the files.
 
-        The reader and the writers use different libraries. Both get their credentials here, so a replica that can
-        read can also write. Call it outside the event loop: loading a bundle of CAs takes tens of milliseconds.
+        Call it outside the event loop: loading a bundle of CAs takes tens of milliseconds.
 
         Raises:
             UnusableFile: a file can't be read, or its content is not valid.
@@ -262,7 +260,7 @@ class KafkaSecurity:
         return OAuthBearer(origin, self.sasl_extensions)
 
     def _build_context(self, login: Login) -> ssl.SSLContext | None:
-        """Return the TLS context of the writers, or None without TLS."""
+        """Return the TLS context for connections to brokers, or None without TLS."""
         if (tls := login.tls) is None:
             return None
         files = self.ca_file, self.certificate_file, self.key_file
@@ -271,8 +269,8 @@ class KafkaSecurity:
     def client_properties(self, login: Login) -> Mapping[str, object]:
         """Return the configuration properties for a client of librdkafka. `tokens` must have got a token before.
 
-        The stated end of a token is a second away, so librdkafka asks each second. It also gets an expired token,
-        because after an error it would not ask for ten seconds.
+        The replica does not call it: `admin.changes` configures its own short-lived clients. The stated end of a token
+        is a second away, so librdkafka asks each second.
         """
         return build_properties(login, lambda: (self.tokens.peek(), time.time() + 1))
 

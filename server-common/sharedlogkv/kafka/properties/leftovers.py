@@ -33,7 +33,7 @@ _RULES: Final = (
     ),
     _Rule(
         r"ssl\.enabled\.protocols",
-        r".*TLSv1\.2.*|",
+        r".*TLSv1\.2.*|",  # A list without TLS 1.2 is a minimum, which we do not enforce.
         "is not supported; remove it: connections use TLS 1.3 if the broker offers it, and else TLS 1.2",
     ),
     _Rule(
@@ -85,8 +85,10 @@ _HARMLESS: Final = re.compile(
     # Only a broker, Kerberos or Windows uses these.
     r"(oauth\.)?ssl\.client\.auth|ssl\.ca\.certificate\.stores|sasl\.(enabled\.mechanisms|kerberos\..*)"
     r"|sasl\.oauthbearer\.(jwks|expected|clock)\..*|serviceName|user_.*"
-    # These choose Java's implementation of TLS. Even with ssl.protocol=TLSv1.3, Java accepts TLS 1.2.
-    r"|(oauth\.)?ssl\.(protocol|(key|trust)manager\.algorithm|secure\.random\.implementation)"
+    # It is Java's highest version of TLS, and never a minimum. We also offer TLS 1.3, as librdkafka always does.
+    r"|(oauth\.)?ssl\.protocol"
+    # These choose among Java's implementations.
+    r"|(oauth\.)?ssl\.((key|trust)manager\.algorithm|secure\.random\.implementation)"
     # Timeouts, retries, renewals, logs and metrics change no request.
     r"|sasl\.login\.(refresh|retry|connect|read)\..*|oauth\.(.*\.seconds|http\..*|config\.id|enable\.metrics)"
     r"|aws(DebugCreds|MaxRetries|MaxBackOffTimeMs)"
@@ -98,7 +100,8 @@ _HARMLESS: Final = re.compile(
     # A role or a profile never falls back to other credentials here. In AWS's library, awsShouldUseFips only leaves
     # the endpoint to the SDK and its AWS_USE_FIPS_ENDPOINT, which is always so here.
     r"|aws(AddDefaultProviders|ShouldUseFips)"
-    # The logins to which these apply take them. An assertion always has a `jti`, which RFC 7523 allows.
+    # These are left over if the login has no use for them, or their value is not valid.
+    # An assertion always has a `jti`, which RFC 7523 allows.
     r"|sasl\.oauthbearer\.(header\.urlencode|assertion\.claim\..*)|oauth\.include\..*|awsStsRegion"
 )
 
