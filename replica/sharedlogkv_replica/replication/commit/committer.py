@@ -37,7 +37,10 @@ from sharedlogkv_replica.replication.state.applied_state import AppliedState
 APPEND_TIMEOUT_SECONDS: Final = 10.0
 """Timeout of one append or claim. It is longer than Kafka needs to elect another leader of the partition. The term may
 end earlier (`LeaderLease.append_deadline`). Then the waiting writes go to the next leader, and the batch in flight
-still gets its result. A longer write timeout replaces it, and a leader's large batch gets the time for its upload."""
+still gets its result.
+
+A leader's large batch also gets the time for its upload. A claim or a small batch needs no more: it takes six round
+trips at most, and its end permits the next claim."""
 
 LONGEST_APPEND_SECONDS: Final = 55.0
 """The liveness probe takes a longer append for a hang."""
@@ -63,7 +66,7 @@ class Committer(abc.ABC):
     Attributes:
         queue: the accepted writes.
         in_doubt: sent batches whose outcome is not known yet.
-        append_timeout_seconds: see `APPEND_TIMEOUT_SECONDS`.
+        append_timeout_seconds: `APPEND_TIMEOUT_SECONDS`, or the write timeout if that is longer.
     """
 
     def __init__(

@@ -25,7 +25,12 @@ from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.errors import Fenced, NoLeader, OutcomeUnknown, ReplicaError
 from sharedlogkv_replica.log.base import SharedLog
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim, NoFence
-from sharedlogkv_replica.replication.commit.committer import APPEND_ERRORS, LONGEST_APPEND_SECONDS, Committer
+from sharedlogkv_replica.replication.commit.committer import (
+    APPEND_ERRORS,
+    APPEND_TIMEOUT_SECONDS,
+    LONGEST_APPEND_SECONDS,
+    Committer,
+)
 from sharedlogkv_replica.replication.commit.digest_writer import DigestWriter
 from sharedlogkv_replica.replication.commit.in_doubt import SentBatch
 from sharedlogkv_replica.replication.commit.write_queue import QueueLimits
@@ -214,10 +219,10 @@ class LeaderCommitter(Committer):
 
         try:
             if self._has_seen_no_fence:  # the peers would take each further claim in the log for a leader
-                await self._log.check_fence(timeout_seconds=self.append_timeout_seconds)
+                await self._log.check_fence(timeout_seconds=APPEND_TIMEOUT_SECONDS)
                 self._has_seen_no_fence, self._busy_since = False, clock.monotonic()
             claimed = await self._fenced_writer.claim(
-                build, open_producer_ids=open_producer_ids, timeout_seconds=self.append_timeout_seconds
+                build, open_producer_ids=open_producer_ids, timeout_seconds=APPEND_TIMEOUT_SECONDS
             )
         except APPEND_ERRORS as error:
             self._has_seen_no_fence |= isinstance(error, NoFence)
@@ -232,7 +237,7 @@ class LeaderCommitter(Committer):
     async def _resign(self, entry: Entry) -> None:
         self._busy_since = clock.monotonic()
         try:
-            await self._fenced_writer.append([entry], timeout_seconds=self.append_timeout_seconds)
+            await self._fenced_writer.append([entry], timeout_seconds=APPEND_TIMEOUT_SECONDS)
         except APPEND_ERRORS as error:
             self._election.on_resigned(error)
         else:
@@ -282,10 +287,10 @@ class LeaderCommitter(Committer):
 
     def _append(self, batch: SentBatch) -> Awaitable[Offset]:
         assert batch.header is not None, "a leader appends nothing without a term"
-        timeout_seconds = self.append_timeout_seconds
+        timeout_seconds = APPEND_TIMEOUT_SECONDS
         if batch.writes and (upload_seconds := self.queue.taken_bytes // SLOWEST_UPLOAD_BYTES_PER_SECOND):
             self._election.on_upload(until=clock.monotonic() + min(upload_seconds, self._write_timeout_seconds))
-            timeout_seconds = min(timeout_seconds + upload_seconds, LONGEST_APPEND_SECONDS)
+            timeout_seconds = min(self.append_timeout_seconds + upload_seconds, LONGEST_APPEND_SECONDS)
         return self._fenced_writer.append(batch.entries, timeout_seconds=timeout_seconds)
 
     def _appended_ms(self) -> int:
