@@ -28,6 +28,12 @@ class Coordinator:
         self._brokers = brokers
         self.transactional_id = transactional_id
         self._address: Address | None = None  # has answered last time
+        self._awaited: Address | None = None  # by the last `raise_epoch`; None during its search for the coordinator
+
+    @property
+    def problem(self) -> str:
+        """The message for a caller of `raise_epoch` whose time is up."""
+        return self._brokers.shared_link(self._awaited).problem if self._awaited else self._brokers.problem
 
     async def preconnect(self) -> None:
         """Open the connection that `raise_epoch` needs, or test the open one."""
@@ -38,9 +44,11 @@ class Coordinator:
 
     async def raise_epoch(self) -> tuple[int, ProducerIdentity]:
         """Return Kafka's error code, and the producer identity with the next epoch if the code is 0."""
+        self._awaited = None
         code, address = (0, self._address) if self._address else await self._find()
         if code != 0:
             return code, NO_PRODUCER
+        self._awaited = address
         async with self._use(address) as connection:
             code, producer_id, epoch = await connection.init_producer_id(self.transactional_id)
         _retire_if_refused(connection, code)

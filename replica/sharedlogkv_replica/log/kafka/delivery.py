@@ -163,7 +163,7 @@ class BatchDelivery:
         try:
             # A claim needs a previous epoch to test the fence, so a new producer id raises its epoch twice.
             while producer.epoch < 1:
-                producer = await self.request(ask, deadline)
+                producer = await self.request(ask, deadline, coordinator)
         except Fenced as error:
             raise LogRefused(f"the transaction coordinator refuses this replica: {error}") from error
         self._coordinator = coordinator
@@ -184,12 +184,15 @@ class BatchDelivery:
         """Give the next batch the sequence 0. Under the same producer identity, it must equal the first batch."""
         self._producer = NO_PRODUCER
 
-    async def request(self, attempt: Callable[[], Awaitable[tuple[int, T]]], deadline: float) -> T:
+    async def request(
+        self, attempt: Callable[[], Awaitable[tuple[int, T]]], deadline: float, coordinator: Coordinator | None = None
+    ) -> T:
         """Repeat a request until the answer is final; return the answer.
 
         Args:
             attempt: makes one attempt, and returns Kafka's error code and the answer.
             deadline: time limit by the event loop's clock.
+            coordinator: the receiver, if it is not the partition's leader. Losing it keeps the leader's connection.
 
         Raises:
             LogUnavailable: the time is up, or the log was closed. Nothing was written, and nothing will be.
@@ -217,10 +220,11 @@ class BatchDelivery:
                         if isinstance(error, TopicError) and not error.is_missing:
                             raise LogRefused(str(error)) from error
                         last_error = error
-                        self._partition_leader.drop()
+                        if coordinator is None:
+                            self._partition_leader.drop()
                     await self.pause()
         except TimeoutError:
-            raise self._note_outage(self._explain_timeout(last_error)) from last_error
+            raise self._note_outage(self._explain_timeout(last_error, coordinator)) from last_error
         except ReplicaError as error:
             if not self._in_doubt:
                 raise
@@ -235,10 +239,10 @@ class BatchDelivery:
         """Wait between two attempts."""
         await self._retry_pause.wait()
 
-    def _explain_timeout(self, last_error: Exception | None) -> ReplicaError:
+    def _explain_timeout(self, last_error: Exception | None, coordinator: Coordinator | None) -> ReplicaError:
         """Return the error for a request whose time is up."""
         when = "when the log was closed" if self._closed else "in time"
-        cause = last_error or self._partition_leader.problem
+        cause = last_error or (coordinator or self._partition_leader).problem
         if self._in_doubt:
             return OutcomeUnknown(f"a batch was sent and not acknowledged {when}: {cause}")
         if isinstance(last_error, TopicError):

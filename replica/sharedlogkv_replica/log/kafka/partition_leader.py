@@ -75,9 +75,14 @@ class PartitionLeader:
     async def preconnect(self) -> None:
         """Open the connection, or test the open one. Raises the errors of `connection`."""
         was_open = self.alive
-        connection = await self.connection()
-        if was_open:
-            await connection.read_versions()
+        try:
+            connection = await self.connection()
+            if was_open:
+                await connection.read_versions()
+        except ConnectionError:
+            if self._link is not None:  # `drop` could end a batch that is in flight on a newer connection.
+                self.partition.forget_leader(self._link.address)
+            raise
 
     async def produce(self, connection: BrokerConnection, batch: bytes) -> Produced:
         """Send a batch on the result of `connection`. Raise `ConnectionError` as soon as another broker leads."""

@@ -89,7 +89,8 @@ class Admin:
         The request needs an optional right, and managed services may not answer it at all. So it is sent once.
         """
         links = {broker_id: self.brokers.shared_link(address) for broker_id, address in brokers.items()}
-        for broker_id in sorted(links, key=lambda each: not links[each].alive)[:1]:
+        if links:
+            broker_id = max(links, key=lambda each: links[each].alive)  # prefers an open connection
             with suppress(ConnectionError, RequestFailed, TimeoutError):
                 async with self.progress.timeout(self._timeout_seconds):
                     return await read_config(await links[broker_id].connection(), ResourceType.BROKER, str(broker_id))
@@ -191,7 +192,8 @@ class Admin:
                     except TopicError as error:
                         raise RequestFailed(error.code) from error
                     except ConnectionError as error:
-                        _raise_if_lasting(failure := error)
+                        _raise_if_lasting(error)
+                        failure = error
                     await asyncio.sleep(REJECTION_PAUSE_SECONDS if is_rejection(failure) else pause_seconds)
                     pause_seconds = min(2 * pause_seconds, LONGEST_PAUSE_SECONDS)
                 raise NoAnswer("the client was closed")

@@ -102,16 +102,20 @@ class Brokers:
                 await asyncio.sleep(SHORTEST_HEAD_START_SECONDS)
             return await request(await link.connection())
 
+        loop = asyncio.get_running_loop()
         waiting = collections.deque(sorted(self._addresses, key=lambda each: (each in self._failed_at, each == avoid)))
         failures_limit = min(FAILURES_LIMIT, len(waiting))
         running: dict[asyncio.Task[T], Link] = {}
+        slow_at: dict[Link, float] = {}
         errors: dict[Link, ConnectionError] = {}
         try:
+            # A broker that has not failed yet may still answer, so it is awaited beyond the limit.
             while len(errors) < failures_limit or any(link not in errors for link in running.values()):
                 seconds = None
                 if waiting:
                     link = self.shared_link(waiting.popleft())
                     running[asyncio.create_task(run(link))] = link
+                    slow_at[link] = loop.time() + (_scale_head_start(link) if link.alive else 0.0)
                     seconds = self._choose_head_start(link, waiting[0]) if waiting else None
                 done, _ = await asyncio.wait(running, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
                 for task in [task for task in running if task in done]:
@@ -123,12 +127,12 @@ class Brokers:
                         self._demote(link.address)
                         waiting.append(link.address)  # It may return while another broker is silent.
                     else:
-                        self._addresses.sort(key=link.address.__ne__)
-                        self._failed_at.pop(link.address, None)
+                        self._promote(link.address)
                         return answer
         finally:
             for task, link in running.items():
-                self._demote(link.address)
+                if loop.time() + 0.001 >= slow_at[link]:  # uvloop's timers count milliseconds
+                    self._demote(link.address)
                 task.add_done_callback(_ignore_result)
                 task.cancel()
         raise next(iter(errors.values()))
@@ -147,14 +151,21 @@ class Brokers:
     def _choose_head_start(self, asked: Link, next_address: Address) -> float:
         for link in (asked, self._shared_links.get(next_address)):
             if link is not None and link.alive:
-                return min(link.latency.scale(SHORTEST_HEAD_START_SECONDS), LONGEST_HEAD_START_SECONDS)
+                return _scale_head_start(link)
         return LONGEST_HEAD_START_SECONDS
 
+    def _promote(self, address: Address) -> None:
+        """Ask this broker first."""
+        self._addresses.sort(key=lambda each: each != address)
+        self._failed_at.pop(address, None)
+
     def _demote(self, address: Address) -> None:
-        self._addresses.sort(key=address.__eq__)
+        """Ask this broker last."""
+        self._addresses.sort(key=lambda each: each == address)
         self._failed_at[address] = asyncio.get_running_loop().time()
 
     def _note_brokers(self, live: Collection[Address]) -> None:
+        """Add the brokers that the cluster lists. Forget the others, except the bootstrap addresses."""
         known = dict.fromkeys([*live, *self._bootstrap])
         self._addresses = [address for address in dict.fromkeys([*self._addresses, *known]) if address in known]
         forgiven_before = asyncio.get_running_loop().time() - SUSPICION_SECONDS
@@ -164,6 +175,10 @@ class Brokers:
         for address in self._shared_links.keys() - known.keys():
             if not self._shared_links[address].alive:
                 del self._shared_links[address]
+
+
+def _scale_head_start(link: Link) -> float:
+    return min(link.latency.scale(SHORTEST_HEAD_START_SECONDS), LONGEST_HEAD_START_SECONDS)
 
 
 def _ignore_result(task: "asyncio.Task[T]") -> None:

@@ -21,7 +21,6 @@ from sharedlogkv.network.steps import STEP_SECONDS, Attempt, Step
 SESSION_RATIO: Final = 0.95
 """The share of a SASL session in which requests are sent. After its end, a request closes the connection (KIP-368)."""
 
-
 SCRAM_ITERATIONS_LIMIT: Final = 1_000_000
 """As in librdkafka. Without a limit, a broker could keep a thread busy for hours."""
 
@@ -50,7 +49,7 @@ async def connect(
         client_id: name of this client.
 
     Raises:
-        StepFailed: see there.
+        StepFailed: a step has failed, or its time is up.
     """
     attempt = attempt or Attempt(str(address))
     async with attempt.take(Step.CREDENTIALS):

@@ -70,7 +70,7 @@ class Partition:
         self.number = number
         self.leader: Leader | None = None
         self.metadata = Metadata({}, {})
-        self._last_leader: Address | None = None  # not asked, because it would be the last to learn of its successor
+        self._last_leader: Address | None = None  # asked last, because it learns late of its successor
         self._described_at = self._search_began = self._searched_at = -math.inf  # by the event loop's clock
 
     async def describe(self) -> Metadata:
@@ -78,7 +78,7 @@ class Partition:
 
         Raises:
             ConnectionError: no broker has answered.
-            TopicError: see there.
+            TopicError: the broker does not know the topic, or refuses it.
         """
         metadata = await self.brokers.describe(self.topic, avoid=self._last_leader)
         if metadata.error_code in _LASTING_ERRORS:
@@ -120,7 +120,8 @@ class Partition:
     def _is_behind(self, metadata: Metadata) -> bool:
         """Return whether an answer is older than the last one.
 
-        An epoch really falls if Kafka is restored from a backup. Then the known leader fails, and no broker names it.
+        An epoch really falls if Kafka is restored from a backup. So a lower epoch counts once the known leader has
+        failed, and no broker has named the higher epoch for `SECOND_OPINION_SECONDS`.
         """
         found, known = metadata.partitions.get(self.number), self.metadata.partitions.get(self.number)
         if found is None or known is None or metadata.topic_id != self.metadata.topic_id:
@@ -129,6 +130,7 @@ class Partition:
         return found.leader_epoch < known.leader_epoch and (is_recent or self.leader is not None)
 
     async def _search(self) -> Leader:
+        """Ask for the leader once. Calls in close succession are one search, which changes its broker regularly."""
         now = asyncio.get_running_loop().time()
         if now > self._searched_at + SECOND_OPINION_SECONDS:
             self._search_began = now

@@ -90,3 +90,15 @@ async def test_a_fallen_epoch_counts_only_after_seconds():
     cluster.elected_at = 3600
     await partition.wait_for_other_leader(SECOND)
     assert (partition.leader, round(now())) == ((FIRST, 0), 3)
+
+
+@in_virtual_time
+async def test_a_cancelled_request_does_not_count_against_a_healthy_broker():
+    cluster = VirtualCluster(round_trip_seconds=0.15)
+    brokers = cluster.build_brokers()
+    await brokers.describe("t")
+    with pytest.raises(TimeoutError):
+        await asyncio.wait_for(brokers.describe("t"), 0.1)
+    began = now()
+    await brokers.describe("t")
+    assert (now() - began, cluster.attempts) == (pytest.approx(0.15), [SECOND])

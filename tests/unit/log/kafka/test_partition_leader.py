@@ -112,3 +112,34 @@ async def test_a_standby_needs_one_round_trip_for_its_epoch_and_one_for_its_batc
         began = now()
         await delivery.raise_epoch(coordinator, began + 5)
         assert await append(delivery) - began == pytest.approx(0.3, abs=0.01)
+
+
+@in_virtual_time
+async def test_a_standby_connects_to_the_successor_of_a_broker_that_refuses_connections():
+    cluster = VirtualCluster(lost_at=1, elected_at=9)
+    leader = PartitionLeader(Partition(cluster.build_brokers(), "topic"))
+    Preconnector([leader.preconnect]).start()
+    await asyncio.sleep(25)
+    assert (leader.alive, leader.partition.leader.address) == (True, SECOND)
+
+
+@in_virtual_time
+async def test_a_lost_connection_to_the_coordinator_keeps_the_connection_to_the_leader():
+    brokers = VirtualCluster(round_trip_seconds=0.15).build_brokers()
+    delivery, coordinator = build_delivery(brokers), Coordinator(brokers, "id")
+    await asyncio.gather(delivery.preconnect(), coordinator.preconnect())
+    asyncio.get_running_loop().call_later(0.1, brokers.shared_link(FIRST).drop)
+    await delivery.raise_epoch(coordinator, now() + 5)
+    began = now()
+    assert await append(delivery) - began == pytest.approx(0.15, abs=0.01)
+
+
+@in_virtual_time
+async def test_a_slow_step_towards_the_coordinator_is_named():
+    cluster = VirtualCluster()
+    brokers = cluster.build_brokers()
+    delivery = build_delivery(brokers)
+    await delivery.preconnect()
+    cluster.delays[Step.LOGIN] = 10
+    with pytest.raises(LogUnavailable, match="first:9092: the login gets no answer"):
+        await delivery.raise_epoch(Coordinator(brokers, "id"), now() + 5)
