@@ -14,7 +14,7 @@ NOTICEABLE_SECONDS: Final = 0.1
 
 
 class UploadRate:
-    """The rate of the last large batch. Sizes are those of `PendingWrite`."""
+    """The rate of the last large batch. A size is the sum of `PendingWrite.size_bytes`."""
 
     def __init__(self) -> None:
         self._latency_seconds = 0.0
