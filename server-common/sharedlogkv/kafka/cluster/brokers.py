@@ -19,6 +19,7 @@ from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv.kafka.cluster.connection import BrokerConnection
 from sharedlogkv.kafka.cluster.link import Connect, Link
 from sharedlogkv.kafka.cluster.metadata import Metadata
+from sharedlogkv.network.steps import Step, StepFailed
 
 T = TypeVar("T")
 
@@ -28,6 +29,9 @@ LONGEST_HEAD_START_SECONDS: Final = 1.0
 
 FAILURES_LIMIT: Final = 3
 """A request fails once this many brokers have failed. So a wrong password is not tried on a whole cluster at once."""
+
+COSTLY_RETRY_SECONDS: Final = 1.0
+"""Pause before one request repeats a failed look-up, TLS handshake or login, while it waits for a silent broker."""
 
 SUSPICION_SECONDS: Final = 10.0
 """A broker that has failed or was slow counts as healthy again if the cluster lists it after this time."""
@@ -98,8 +102,9 @@ class Brokers:
         """
 
         async def run(link: Link) -> T:
-            if link in errors:
-                await asyncio.sleep(SHORTEST_HEAD_START_SECONDS)
+            if error := errors.get(link):
+                was_costly = isinstance(error, StepFailed) and error.step is not Step.TCP
+                await asyncio.sleep(COSTLY_RETRY_SECONDS if was_costly else SHORTEST_HEAD_START_SECONDS)
             return await request(await link.connection())
 
         loop = asyncio.get_running_loop()

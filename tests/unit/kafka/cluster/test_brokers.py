@@ -46,7 +46,8 @@ async def test_a_broker_that_has_failed_is_asked_again_while_another_is_silent()
     cluster.has_password = False
     asyncio.get_running_loop().call_later(5, setattr, cluster, "has_password", True)
     await cluster.build_brokers(FIRST, SECOND).describe("t")
-    assert now() < 5.2
+    assert now() < 6.1
+    assert cluster.attempts.count(SECOND) <= 6
 
 
 @pytest.mark.parametrize("closed_at", [0, 0.2, 0.65])
