@@ -88,7 +88,8 @@ async def test_a_name_that_is_not_ascii_fails_the_handshake_without_a_traceback(
         client_context(port.ca).wrap_bio(ssl.MemoryBIO(), hello, server_hostname="stoore").do_handshake()
     with socket.create_connection(port.address, timeout=10) as tcp:
         tcp.sendall(hello.read().replace(b"stoore", "störe".encode()))
-        await eventually(lambda: port.tls.failures[HandshakeFailure.PROTOCOL])
+        await asyncio.to_thread(tcp.recv, 1024)  # the alert; the failure is counted when the client closes
+    await eventually(lambda: port.tls.failures[HandshakeFailure.PROTOCOL])
     assert printed == []
     weakref.finalize(set(), b"\xff".decode, "ascii")  # the same error from another place
     assert printed == [UnicodeDecodeError]
