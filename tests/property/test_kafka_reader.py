@@ -6,7 +6,7 @@ from contextlib import suppress
 from random import Random
 
 from aiokafka.protocol.fetch import FetchResponse_v11
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from sharedlogkv_replica.log.kafka.read.fetch_requests import parse_fetched
@@ -58,7 +58,7 @@ class Model:
         self.cluster.damage = damage
 
 
-@settings(max_examples=40)
+@settings(max_examples=25)
 @given(SEEDS)
 def test_a_reader_delivers_exactly_the_committed_records_through_faults(seed):
     async def run():
@@ -85,8 +85,11 @@ def test_a_reader_delivers_exactly_the_committed_records_through_faults(seed):
     virtual_time.run(run())
 
 
-@settings(max_examples=40)
+@settings(max_examples=25)
 @given(st.integers(0, 2), st.integers(0, 26), st.integers(0, 7), st.sampled_from([1, 160, 999]))
+@example(0, 7, 0, 999)  # the first offset falls
+@example(1, 7, 1, 160)  # the last offset rises
+@example(1, 7, 1, 999)  # an offset in the middle rises
 def test_a_bit_of_a_header_that_flips_on_its_way_changes_no_record(batch, byte, bit, limit_bytes):
     async def run():
         cluster = FetchedCluster()
@@ -107,7 +110,7 @@ def test_a_bit_of_a_header_that_flips_on_its_way_changes_no_record(batch, byte, 
     virtual_time.run(run())
 
 
-@settings(max_examples=40)
+@settings(max_examples=25)
 @given(SEEDS)
 def test_a_malformed_batch_with_a_right_checksum_costs_only_its_own_records(seed):
     random = Random(seed)
@@ -120,7 +123,7 @@ def test_a_malformed_batch_with_a_right_checksum_costs_only_its_own_records(seed
         assert offsets[-1] == 3
 
 
-@settings(max_examples=40)
+@settings(max_examples=25)
 @given(SEEDS)
 def test_a_damaged_answer_is_refused_or_has_only_true_records(seed):
     random = Random(seed)

@@ -96,7 +96,7 @@ class Decoder:
     def _open_next(self) -> None:
         offset, _, _, version, _, flags, last_delta = self._split.read_header(self._split.bounds[self._index])
         self._index += 2
-        is_old = version < 2  # Its offset is that of its last record.
+        is_old = version < 2  # Its header has the last offset.
         self._batch_start = self._position if is_old else offset
         self._batch_end = offset + 1 + (0 if is_old else last_delta)
         if not is_old and not flags & CODEC_MASK:

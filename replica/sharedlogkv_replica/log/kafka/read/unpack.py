@@ -109,7 +109,7 @@ def _unpack_old(message: memoryview, buffer: memoryview | None) -> Iterator[_Old
     while rest:
         record, rest = _read_old(rest)
         records.append(record._replace(timestamp=outer.timestamp, timestamp_type=1) if outer.timestamp_type else record)
-    shift = outer.offset - records[-1].offset if records else 0  # The outer offset is that of the last record (KIP-31).
+    shift = outer.offset - records[-1].offset if records else 0  # The outer message has the last offset (KIP-31).
     return (record._replace(offset=record.offset + shift) for record in records)
 
 
