@@ -1,10 +1,13 @@
 """Stores whose log is far away, slow to connect, or behind a thin link. The replicas are close to each other."""
 
 import asyncio
+from unittest import mock
 
+from sharedlogkv_replica.errors import LogUnavailable
 from tests.simulation.scenarios.load import now, using
 from tests.simulation.scenarios.scenario import find_roles, scenario
 from tests.simulation.world.log import BROKER_HOST
+from tests.support.log.memory import FaultyLog
 
 TWO_MEGABITS = 250_000  # in bytes
 
@@ -128,3 +131,21 @@ async def test_linearizable_reads_succeed_while_many_clients_fill_a_thin_link(st
     assert await put(replicas[0], 100_000) == 204
     async with using(store, replicas, writers=0):
         assert set(await asyncio.gather(*(put(replicas[0], 25_000) for _ in range(40)))) == {204}
+
+
+@scenario(replicas=1, seeds=(1,), lease_seconds=3)
+async def test_a_finished_upload_does_not_prolong_the_term_of_a_leader_that_is_cut_off(store):
+    [leader] = await find_roles(store)
+    assert await put(leader, 1_000_000) == 204
+    with leader.cut_from_log():
+        await store.until(lambda: not leader.has_term, "the end of the term after two leases", seconds=6.5)
+
+
+@scenario(replicas=1, seeds=(1,), lease_seconds=3)
+async def test_refused_uploads_do_not_prolong_a_term(store):
+    [leader] = await find_roles(store)
+    with mock.patch.object(FaultyLog, "_append_batch", side_effect=LogUnavailable("too few replicas")):
+        for _ in range(7):
+            assert await put(leader, 200_000) == 503
+            await asyncio.sleep(1)
+        assert not leader.has_term

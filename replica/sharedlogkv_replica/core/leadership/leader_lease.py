@@ -14,6 +14,8 @@ operator takes `false` for "no leader". ADR 19 gives the reasons for two leases.
 | `long_lease_end` | answers a read after another batch |
 | `append_deadline`, one more long lease later | appends, but answers no reads; then it steps down |
 
+The upload of a large batch postpones only `peers_wait_until` and `append_deadline`. It renews neither lease.
+
 The read lease of an idle leader ends between two heartbeats. The next read renews it
 (`replication/leadership/local_leader.py`).
 

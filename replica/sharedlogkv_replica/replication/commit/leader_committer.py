@@ -7,6 +7,7 @@ record that the map applies, and `map_lost` when the map is dropped.
 """
 
 import contextlib
+import math
 import secrets
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from typing import Final, Protocol
@@ -43,8 +44,8 @@ TERM_CHECK_SECONDS: Final = 0.25
 """Interval at which the committer checks whether the term has ended, while it waits for the map."""
 
 PREPARATION_SECONDS: Final = 1.0
-"""A term counts from at most this time before its claim is sent. The epoch may take much longer, as on a new cluster,
-which must first create its coordinator."""
+"""At most this much of the wait for an epoch counts towards `LeaderLease.append_deadline`. The wait may be much longer
+on a new cluster, which must first create its coordinator. Reads do not depend on this, because a claim is no lease."""
 
 _NOT_LEADING: Final = NoLeader("this replica does not lead; nothing was written")
 
@@ -61,7 +62,10 @@ class CommitterCallbacks(Protocol):
         ...
 
     def on_upload(self, *, until: float) -> None:
-        """A large batch is sent. On a thin link, it is on its way until this time (monotonic clock, seconds)."""
+        """A large batch is on its way until this time at most (monotonic clock, seconds).
+
+        A second call follows: with the time of the acknowledgement, or with -inf if the batch was not written.
+        """
         ...
 
     def on_batch_acknowledged(self, *, sent_at: float) -> None:
@@ -264,14 +268,20 @@ class LeaderCommitter(Committer):
         if batch is None:
             return
         self._heartbeat_term = None
-        sent_at = clock.monotonic()
+        sent_at, upload_seconds = clock.monotonic(), self._find_upload_seconds(batch)
+        if upload_seconds:
+            self._election.on_upload(until=sent_at + min(upload_seconds, self._write_timeout_seconds))
         try:
             await self._send(batch, sent_at=sent_at, is_leading=is_leading)
         except (Fenced, OutcomeUnknown) as error:
             self._election.on_claim_lost(fenced=isinstance(error, Fenced))
         except APPEND_ERRORS as error:
+            if upload_seconds:  # otherwise a series of refused batches would keep the term forever
+                self._election.on_upload(until=-math.inf)
             await self._pause_after(batch, error)
         else:
+            if upload_seconds:
+                self._election.on_upload(until=clock.monotonic())
             self.heartbeats += not batch.writes
             self._election.on_batch_acknowledged(sent_at=sent_at)
 
@@ -288,10 +298,13 @@ class LeaderCommitter(Committer):
     def _append(self, batch: SentBatch) -> Awaitable[Offset]:
         assert batch.header is not None, "a leader appends nothing without a term"
         timeout_seconds = APPEND_TIMEOUT_SECONDS
-        if batch.writes and (upload_seconds := self.queue.taken_bytes // SLOWEST_UPLOAD_BYTES_PER_SECOND):
-            self._election.on_upload(until=clock.monotonic() + min(upload_seconds, self._write_timeout_seconds))
+        if upload_seconds := self._find_upload_seconds(batch):
             timeout_seconds = min(self.append_timeout_seconds + upload_seconds, LONGEST_APPEND_SECONDS)
         return self._fenced_writer.append(batch.entries, timeout_seconds=timeout_seconds)
+
+    def _find_upload_seconds(self, batch: SentBatch) -> int:
+        """Return the whole seconds that the batch takes on the thinnest link; 0 unless it is large."""
+        return self.queue.taken_bytes // SLOWEST_UPLOAD_BYTES_PER_SECOND if batch.writes else 0
 
     def _appended_ms(self) -> int:
         return self._fenced_writer.appended_ms

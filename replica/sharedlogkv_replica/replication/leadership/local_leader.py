@@ -47,7 +47,9 @@ class LocalLeader:
         The lease must hold when the read arrives, and may have ended when the answer is sent. So a batch that was sent
         after the arrival is enough, even if its acknowledgement takes longer than a read lease.
 
-        The read need not see this batch (Ongaro, section 6.4). On a far log, this saves a follower a round trip.
+        No client has seen this batch before the read arrived, so the index need not include it (Ongaro, section 6.4).
+        On a far log it is left out, which saves a follower a round trip. After a change of the term, the earlier index
+        may lack the writes of another leader.
         """
         self._state.load.book_to(WRITES)
         driver = self._election_driver
