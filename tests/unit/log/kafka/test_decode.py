@@ -1,5 +1,6 @@
 """Decoding of a fetch: records, headers, formats, and the limits of one step."""
 
+import gzip
 import struct
 import zlib
 
@@ -102,6 +103,29 @@ def test_a_batch_that_cannot_be_decompressed_is_skipped(codec):
     *_, skipped, last = decode_all(replace_records(codec, data) + build_stored(1, 2, [(1, b"k", b"v")]).data)
     assert (skipped.records, skipped.position, skipped.ends_with_damage) == ([], 1, True)
     assert (last.records, last.ends_with_damage) == ([(1, b"k", b"v", None)], False)
+
+
+@pytest.mark.parametrize("codec", [0, GZIP])
+@pytest.mark.parametrize("start", [0, 1, 2])
+def test_a_header_name_that_is_not_utf_8_costs_no_record(codec, start):
+    value = b"\xff" * 200
+    records = [(each, None, value, ("odd" if each % 2 else "", None), ("slkv-rev", b"\xfe")) for each in range(10)]
+    data = b""
+    for first in (0, 5):
+        batch = build_stored(first, first + 5, records[first : first + 5]).data
+        body = batch[HEADER_BYTES:].replace(b"odd", b"o\xffd")
+        data += seal(batch[:22] + bytes([codec]) + batch[23:HEADER_BYTES] + (gzip.compress(body) if codec else body))
+    batches = list(decode_all(data, start, most_records=2))
+    expected = [(each, None, value, b"\xfe") for each in range(start, 10)]
+    assert [record for batch in batches for record in batch.records] == expected
+    assert not any(batch.ends_with_damage for batch in batches)
+
+
+@pytest.mark.parametrize("codec", [GZIP, SNAPPY, LZ4, ZSTD])
+def test_an_emptied_batch_that_still_names_a_compression_is_no_damage(codec):
+    empty = build_stored(0, 3, [], flags=codec).data
+    [batch] = decode_all(seal(empty[:HEADER_BYTES]))
+    assert (batch.records, batch.position, batch.ends_with_damage) == ([], 3, False)
 
 
 def test_many_empty_batches_take_several_steps():

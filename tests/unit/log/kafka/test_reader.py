@@ -6,6 +6,7 @@ from asyncio import sleep
 import pytest
 from confluent_kafka import KafkaError
 
+from sharedlogkv.kafka.cluster.metadata import NO_TOPIC_ID
 from sharedlogkv.network.steps import Step
 from sharedlogkv_replica.errors import LogRefused, LogTruncated, LogUnavailable
 from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location
@@ -237,6 +238,17 @@ class TestLosses:
             cluster.append()
             await sleep(1)
         assert (type(reading.error), reading.position) == (LogTruncated, 9)
+
+    @in_virtual_time
+    async def test_a_broker_that_names_no_topic_id_proves_no_loss(self):
+        cluster = build_cluster()
+        async with cluster.read() as reading:
+            await sleep(1)
+            cluster.topic_id = NO_TOPIC_ID
+            cluster.cut_connections()
+            cluster.append()
+            await sleep(1)
+        assert (reading.error, reading.position) == (None, 10)
 
 
 class TestOutages:

@@ -44,6 +44,8 @@ class Decoder:
         self._split: Final = split
         self._buffer: memoryview | None = None  # for small compressed batches
         self._position = split.start
+        self._wanted_from = split.start  # A batch may begin with earlier records.
+        self._masks_names = False  # for the current batch; see `unpack`
         self._index = 0  # in the bounds, of the next batch
         self._records: Iterator[Any] | None = None  # the rest of the current batch
         self._batch_start = 0
@@ -63,6 +65,8 @@ class Decoder:
             if self._records is not None:
                 try:
                     self._read(self._records, records, collected)
+                except UnicodeDecodeError as error:
+                    self._reopen_with_masked_names(error)
                 except MALFORMED as error:
                     self._fail(error)
             elif self._index == len(self._split.bounds):
@@ -81,12 +85,20 @@ class Decoder:
         return Batch(records, Position(self._position), self._timestamp_ms, collected.origins, is_damaged)
 
     def unpack_large(self) -> None:
-        """Decompress the current batch. This may take long, and releases the GIL."""
+        """Open the current batch. This may take long, so call it in a thread."""
         self.needs_unpacking = False
         try:
-            self._records = unpack(self._slice_batch())
+            self._records = unpack(self._slice_batch(), masks_names=self._masks_names)
         except MALFORMED as error:
             self._fail(error)
+
+    def _reopen_with_masked_names(self, error: BaseException) -> None:
+        """Have the current batch opened again, because aiokafka can't pass a header name that is not UTF-8."""
+        if self._masks_names:
+            self._fail(error)
+        else:
+            self._records, self._wanted_from = None, self._position
+            self._masks_names = self.needs_unpacking = True
 
     def _slice_batch(self) -> memoryview:
         data, bounds = self._split.data, self._split.bounds
@@ -96,6 +108,7 @@ class Decoder:
     def _open_next(self) -> None:
         offset, _, _, version, _, flags, last_delta = self._split.read_header(self._split.bounds[self._index])
         self._index += 2
+        self._masks_names = False
         is_old = version < 2  # Its header has the last offset.
         self._batch_start = self._position if is_old else offset
         self._batch_end = offset + 1 + (0 if is_old else last_delta)
@@ -107,12 +120,12 @@ class Decoder:
             self._buffer = allocate(SMALL_BATCH_BYTES)
         try:
             self._records = unpack(self._slice_batch(), self._buffer)
-        except MALFORMED:
+        except MALFORMED:  # It may only be too large for the buffer.
             self.needs_unpacking = True
 
     def _read(self, source: Iterator[Any], records: list[LogRecord], collected: OriginList) -> None:
         """Add records of the current batch, until it ends or the result is full."""
-        start, end, left_bytes = self._split.start, self._batch_end, self._left_bytes
+        start, end, left_bytes = self._wanted_from, self._batch_end, self._left_bytes
         count, most = 0, self._left_records
         while count < most and left_bytes > 0:
             record = next(source, None)  # aiokafka allows no second `iter`, so `for` can't continue a batch.

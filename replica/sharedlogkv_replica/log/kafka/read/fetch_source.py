@@ -24,7 +24,7 @@ from sharedlogkv.kafka.admin.queries import Boundary, read_offset
 from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv.kafka.cluster.connection import BrokerConnection, RequestUnsupported
 from sharedlogkv.kafka.cluster.link import Link
-from sharedlogkv.kafka.cluster.metadata import NO_EPOCH
+from sharedlogkv.kafka.cluster.metadata import NO_EPOCH, NO_TOPIC_ID
 from sharedlogkv.kafka.cluster.partition import (
     SLOW_ANSWER_SECONDS,
     SLOW_CONNECT_SECONDS,
@@ -93,7 +93,7 @@ class FetchSource:
         self._pause = RetryPause()
         self._link: Link | None = None
         self._checked: Leader | None = None  # the last leader that had `last_batch`
-        self._topic_id = ""  # at the last batch
+        self._topic_id = NO_TOPIC_ID  # of the batches that were read
         self._doubted_since: dict[str, float] = {}
         self._lookup: asyncio.Task[None] | None = None
         self._quiet_since = self._loop.time()
@@ -123,7 +123,8 @@ class FetchSource:
     def note_batch(self, end: int, epoch: int) -> None:
         """Note the last batch of an answer. No checksum covers its epoch, so an impossible one is ignored."""
         assert self._checked is not None, "there was an answer"
-        self._topic_id = self._topic_id or self._partition.metadata.topic_id
+        if self._topic_id == NO_TOPIC_ID:
+            self._topic_id = self._partition.metadata.topic_id
         if self.last_batch.epoch <= epoch <= self._checked.epoch:
             self.last_batch = LastBatch(end, epoch)
 
@@ -143,7 +144,8 @@ class FetchSource:
             self._lookup.cancel()
 
     async def _fetch_once(self, leader: Leader, fetch: Fetch) -> Fetched:
-        if self._topic_id not in ("", self._partition.metadata.topic_id):
+        topic_id = self._partition.metadata.topic_id
+        if NO_TOPIC_ID not in (topic_id, self._topic_id) and topic_id != self._topic_id:
             raise LogTruncated(f"the log does not have the position {fetch.position}: its topic was created again")
         self.asked_at = self._loop.time()
         if leader != self._checked:

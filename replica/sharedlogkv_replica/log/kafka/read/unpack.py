@@ -7,12 +7,14 @@ memory. Source: Kafka's documentation, "Message Format".
 import mmap
 import struct
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
 import cramjam
 import xxhash
 from aiokafka.errors import CorruptRecordException
 from aiokafka.record.default_records import DefaultRecordBatch
+from aiokafka.record.util import decode_varint_py
 
 from sharedlogkv_replica.log.base import BATCH_OVERHEAD_BYTES
 
@@ -33,6 +35,9 @@ _LIBRARIES: Final[dict[int, Any]] = {_GZIP: cramjam.gzip, _LZ4: cramjam.lz4, _ZS
 _HIGHEST_RATIOS: Final = {_GZIP: 1032, _SNAPPY: 32, _LZ4: 256}
 ZSTD_LIMIT_BYTES: Final = 100_000_000
 """As in librdkafka. zstd could expand one batch to many GB."""
+
+_TO_ASCII: Final = bytes(range(128)) + b"?" * 128
+_decode_varint: Final[Any] = decode_varint_py  # It takes a view. Unlike the version in C, it checks the bounds.
 
 _XERIAL_START: Final = b"\x82SNAPPY\0"
 _XERIAL_HEADER_BYTES: Final = 16
@@ -59,14 +64,45 @@ def allocate(size_bytes: int) -> memoryview:
     return memoryview(mmap.mmap(-1, size_bytes + PADDING_BYTES, mmap.MAP_PRIVATE))[:-PADDING_BYTES]
 
 
-def unpack(batch: memoryview, buffer: memoryview | None = None) -> Iterator[Any]:
-    """Return a padded batch's records. Raise one of `MALFORMED`, also if they exceed a `buffer` from `allocate`."""
+def unpack(batch: memoryview, buffer: memoryview | None = None, *, masks_names: bool = False) -> Iterator[Any]:
+    """Return a padded batch's records. Raise one of `MALFORMED`, also if they exceed a `buffer` from `allocate`.
+
+    Brokers accept a header name that is not UTF-8. Its record raises `UnicodeDecodeError`, unless `masks_names` is set.
+    """
     if batch[FORMAT_AT] < 2:
         return _unpack_old(batch, buffer)
     if codec := batch[_FLAGS_AT] & CODEC_MASK:
         batch = _decompress(codec, batch[BATCH_OVERHEAD_BYTES:], buffer, bytes(batch[:BATCH_OVERHEAD_BYTES]))
         batch[_FLAGS_AT] &= ~CODEC_MASK
-    return iter(DefaultRecordBatch(batch))
+    return iter(DefaultRecordBatch(_mask_header_names(batch) if masks_names else batch))
+
+
+def _mask_header_names(batch: memoryview) -> memoryview:
+    """Return a padded copy of an uncompressed batch, with "?" for each byte of a header name that is not ASCII."""
+    copy, at = allocate(len(batch)), BATCH_OVERHEAD_BYTES
+    copy[:] = batch
+
+    def read_number() -> int:
+        nonlocal at
+        number, at = _decode_varint(copy, at)
+        return int(number)
+
+    def read_field() -> memoryview:
+        nonlocal at
+        size_bytes = max(0, read_number())
+        at += size_bytes
+        return copy[at - size_bytes : at]
+
+    with suppress(IndexError, ValueError):  # aiokafka reports a malformed record, after the records before it.
+        while at < len(copy):
+            for _ in ("length", "flags", "timestamp", "offset"):
+                read_number()
+            for _ in ("key", "value"):
+                read_field()
+            for _header in range(read_number()):
+                name, _value = read_field(), read_field()
+                name[:] = bytes(name).translate(_TO_ASCII)
+    return copy
 
 
 def _decompress(codec: int, data: memoryview, output: memoryview | None, header: bytes = b"") -> memoryview:
@@ -77,6 +113,8 @@ def _decompress(codec: int, data: memoryview, output: memoryview | None, header:
     if output is None:
         output = allocate(end + (ZSTD_LIMIT_BYTES if codec == _ZSTD else _HIGHEST_RATIOS[codec] * len(data)))
     output[:end] = header
+    if not data:  # Compaction has left only the header.
+        return output[:end]
     if codec == _SNAPPY:
         for block in _split_snappy(data):
             end += cramjam.snappy.decompress_raw_into(block, output[end:])
