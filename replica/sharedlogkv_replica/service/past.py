@@ -34,7 +34,7 @@ from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.tenants import require_share, tenant_of
 
 MAX_SCANS: Final = 2
-"""Limit of one tenant's scans, and of the admins' scans. Each has a consumer, and takes a share of the processor."""
+"""Limit of one tenant's scans, and of the admins' scans. Each takes a connection, and a share of the processor."""
 ALL_SCANS: Final = 4
 """Limit of all scans. Beside a tenant with `MAX_SCANS`, it leaves one to another tenant, and one to admins."""
 

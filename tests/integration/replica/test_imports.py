@@ -25,6 +25,6 @@ def test_a_replica_loads_only_the_libraries_of_its_settings_and_some_of_them_aft
     output = subprocess.run([sys.executable, "-c", PROGRAM], capture_output=True, check=True, text=True).stdout
     assert output.splitlines() == [
         "",
-        "google.protobuf hpack ngh2",
+        "aiokafka google.protobuf hpack ngh2",
         "aiokafka google.protobuf hpack ngh2 prometheus_client wsproto",
     ]
