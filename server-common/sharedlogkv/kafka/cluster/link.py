@@ -7,6 +7,7 @@
 """
 
 import asyncio
+import random
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Final, TypeAlias
@@ -28,8 +29,9 @@ ATTEMPTS_LIMIT: Final = 4
 _UNREPEATED_STEPS: Final = (Step.CREDENTIALS, Step.DNS)
 """The token source and the resolver repeat their own requests."""
 
-RENEWAL_RATIO: Final = 0.7
-"""The share of a SASL session after which the next one begins. An access token is renewed earlier, after half."""
+RENEWAL_RATIOS: Final = (0.55, 0.75)
+"""Bounds of the share of a SASL session after which the next one begins. The share is random, so that connections do
+not all log in at once. An access token is renewed earlier, after half of its lifetime."""
 
 RENEWAL_PAUSE_SECONDS: Final = 1.0
 """The shortest time between two logins. A token that can't be renewed gives ever shorter sessions."""
@@ -122,7 +124,12 @@ class Link:
             return 0.0
         if any(attempt.step in _UNREPEATED_STEPS for attempt in attempts):
             return NEXT_ATTEMPT_SECONDS
-        return max(attempt.step_began for attempt in attempts) + NEXT_ATTEMPT_SECONDS - self._loop.time()
+        silent_since = max(attempt.step_began for attempt in attempts)
+        next_at = silent_since + NEXT_ATTEMPT_SECONDS
+        if self._connection is not None and self._connection.alive:
+            # The broker may be busy with many renewals. Further handshakes would delay the working connections.
+            next_at = max(next_at, (silent_since + self._connection.usable_until) / 2)
+        return next_at - self._loop.time()
 
     def _start_attempt(self) -> None:
         if len(self._attempts) >= ATTEMPTS_LIMIT:
@@ -157,7 +164,7 @@ class Link:
     def _choose_renewal(self, connection: BrokerConnection, *, opening_seconds: float) -> float:
         now = self._loop.time()
         session_seconds = connection.usable_until - now
-        seconds = min(session_seconds * RENEWAL_RATIO, session_seconds - 2 * opening_seconds)
+        seconds = min(session_seconds * random.uniform(*RENEWAL_RATIOS), session_seconds - 2 * opening_seconds)
         return now + max(seconds, RENEWAL_PAUSE_SECONDS)
 
     async def _keep(self, connection: BrokerConnection, renew_at: float) -> None:

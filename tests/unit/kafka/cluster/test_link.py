@@ -46,7 +46,7 @@ async def test_lost_attempts_do_not_delay_the_return_of_a_broker():
     assert now() <= 20 + NEXT_ATTEMPT_SECONDS
 
 
-@pytest.mark.parametrize(("session_seconds", "dns_seconds"), [(30, 0), (5, 0), (15, 5)])
+@pytest.mark.parametrize(("session_seconds", "dns_seconds"), [(30, 0), (6, 0), (15, 5)])
 @in_virtual_time
 async def test_no_request_waits_for_the_renewal_of_a_login(session_seconds, dns_seconds):
     cluster = VirtualCluster(round_trip_seconds=0.15)
@@ -82,3 +82,18 @@ async def test_an_unused_connection_is_closed(session_seconds):
     await Link(FIRST, cluster.connect).connection()
     await asyncio.sleep(IDLE_SECONDS + 1)
     assert (cluster.count_open(), len(asyncio.all_tasks())) == (0, 1)
+
+
+@in_virtual_time
+async def test_renewals_are_spread_and_a_slow_one_is_not_repeated():
+    cluster = VirtualCluster()
+    cluster.session_seconds = 100
+    links = [Link(FIRST, cluster.connect) for _ in range(100)]
+    for link in links:
+        await link.connection()
+    cluster.delays[Step.TLS] = 10
+    await asyncio.sleep(65)
+    assert 100 < len(cluster.attempts) < 200
+    await asyncio.sleep(36)
+    assert len(cluster.attempts) == 200
+    assert all(link.alive for link in links)
