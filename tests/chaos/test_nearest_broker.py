@@ -65,7 +65,11 @@ async def test_the_broker_in_the_zone_delivers_the_records_while_it_is_in_sync(
         await log.open()
         await log.append([Entry(b"key", b"all brokers copy the partition")], timeout_seconds=WAIT_SECONDS)
         async with aclosing(log.read(START)) as batches:
-            assert await append_and_read(log, batches) == layout.broker_ip(near)
+            # The leader delivers until the connection to the broker in the zone is open.
+            senders: list[str] = []
+            async with asyncio.timeout(WAIT_SECONDS):
+                while senders[-3:] != [layout.broker_ip(near)] * 3:
+                    senders.append(await append_and_read(log, batches))
 
             # The broker still answers the reader, but it has no new records.
             for other in {1, 2, 3} - {near}:
