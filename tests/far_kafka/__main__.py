@@ -127,7 +127,7 @@ async def _leads(replica: Running) -> bool:
 
 async def _write_once(replica: Running) -> None:
     async with asyncio.timeout(START_SECONDS):
-        while (await _ask(replica.http_port, "PUT", "/v1/kv/probe", b"")).status != 204:  # noqa: ASYNC110
+        while (await _ask(replica.http_port, "PUT", "/v1/kv/probe", b"")).status != 204:  # noqa: ASYNC110 # it polls
             await asyncio.sleep(0.01)
 
 

@@ -99,9 +99,9 @@ class Partition:
         """Return the known leader, or else ask for it once. Raises as `describe`, also if no broker leads."""
         return self.leader or await self._search()
 
-    def forget_leader(self, failed: Address | None = None) -> None:
+    def forget_leader(self, failed: Address) -> None:
         """Make the next `find_leader` ask, unless it knows another leader than the broker that has `failed`."""
-        if self.leader is not None and failed in (None, self.leader.address):
+        if self.leader is not None and self.leader.address == failed:
             self.leader = None
 
     async def wait_for_other_leader(self, former: Address) -> None:

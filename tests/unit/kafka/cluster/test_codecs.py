@@ -1,4 +1,4 @@
-"""Our own encodings of Produce and Metadata, compared with those of aiokafka and kio."""
+"""Our requests Produce and Metadata have the same bytes as in aiokafka and kio."""
 
 import asyncio
 import datetime

@@ -109,8 +109,8 @@ class FetchSource:
                     leader = await self._partition.find_leader()
                 fetched = await self._fetch_once(leader, fetch)
             except (ConnectionError, TopicError) as error:
-                if self._partition.leader == leader:
-                    self._partition.forget_leader()
+                if leader is not None and self._partition.leader == leader:
+                    self._partition.forget_leader(leader.address)
                 self._raise_if_final(error)
                 await self._wait_after(error, has_leader=leader is not None)
             else:
@@ -158,8 +158,9 @@ class FetchSource:
         connection, slow_seconds = await link.connection(), link.latency.scale(SLOW_ANSWER_SECONDS)
 
         async def wait_for_other_leader(former: Address) -> None:
+            # A download is no silence. The channel has no event for single bytes, so this polls.
             while (seconds := connection.channel.heard_at + slow_seconds - self._loop.time()) > 0.001:  # noqa: ASYNC110
-                await asyncio.sleep(seconds)  # A download goes on.
+                await asyncio.sleep(seconds)
             await self._partition.wait_for_other_leader(former)
 
         async with unless_replaced(leader.address, wait_for_other_leader, after_seconds=slow_seconds):
