@@ -493,5 +493,6 @@ def _leader_settings(config: Config, jitter: float) -> LeaderSettings | None:
         address,
         lease_seconds=config.lease_seconds,
         jitter=jitter,
+        zone=config.zone,
         write_timeout_seconds=config.write_timeout_seconds,
     )

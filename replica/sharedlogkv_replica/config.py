@@ -157,7 +157,10 @@ class Config:
     )
     name: str = declare("", lambda text: text or socket.gethostname(), "name of this replica (default: the host name)")
     zone: str = declare(
-        "", str, "zone of this replica; it reads from a broker with this broker.rack if Kafka allows it"
+        "",
+        str,
+        "zone of this replica; it reads from a broker with this broker.rack if Kafka allows it, and is preferred as "
+        "the leader if such a broker leads the partition",
     )
     host: str | None = declare("", _text, "address to listen on (default: all addresses)")
     http_port: int = declare("8080", _port, "port for clients")

@@ -28,6 +28,7 @@ newer one tells how the changes are numbered.
 | `\0Slkv/accepted` | `LossAcceptance` | A person has given up the records that the log lacks before this one. |
 | `\0Slkv/stop` | `WriteStop` | No replica takes writes, because the store moves to another log. |
 | `\0Slkv/stop` | `WriteStopEnd` (a deletion) | The replicas take writes again. |
+| `\0Slkv/placement` | `Placement` | The zone or the replica in which the leader belongs (`core/placement/`). |
 | `\0Slkv/url/` and a URL | `UrlAnnouncement` | A replica serves etcd's API at this URL (`core/announced_urls.py`). |
 | `\0Slkv/url/` and a URL | `UrlExpiry` (a deletion) | No replica announces this URL anymore. |
 
@@ -77,6 +78,7 @@ DIFFERENCE_KEY_PREFIX: Final = EXTENSION_PREFIX + b"difference/"
 DAMAGE_KEY: Final = EXTENSION_PREFIX + b"damage"
 ACCEPTANCE_KEY: Final = EXTENSION_PREFIX + b"accepted"
 STOP_KEY: Final = EXTENSION_PREFIX + b"stop"
+PLACEMENT_KEY: Final = EXTENSION_PREFIX + b"placement"
 
 LEADER_VERSION: Final = 6
 """Version of the rules that a leader follows. A claim without a version has version 1."""
@@ -143,6 +145,19 @@ class Claim:
         return self.lease_ms if self.read_lease_ms is None else self.read_lease_ms
 
 
+class ResignationCause(enum.Enum):
+    """The reason why a leader has resigned."""
+
+    UNKNOWN = ""  # another release
+    CHOSEN = "chosen"  # a person has asked for the transfer
+    ZONE = "zone"  # the successor is in the zone of the partition's broker
+    UNREACHABLE = "unreachable"  # most peers could not connect to the leader
+    INELIGIBLE = "ineligible"  # it stops, or may no longer lead
+
+
+_RESIGNATION_CAUSES: Final = {cause.value: cause for cause in ResignationCause}
+
+
 @dataclass(frozen=True, slots=True)
 class Resignation:
     """The leader of `term` appends no more records, and has given up its lease.
@@ -151,11 +166,21 @@ class Resignation:
         term: the term that ends.
         claim: the claim that began the term.
         successor: name of the replica that should claim at once; empty if the leader knows none.
+        cause: the reason. The election ignores it.
     """
 
     term: Term
     claim: Claim
     successor: str
+    cause: ResignationCause = ResignationCause.UNKNOWN
+
+
+@dataclass(frozen=True, slots=True)
+class Placement:
+    """The partition has last settled in `zone`. `chosen` names the leader if a person has chosen it, or is empty."""
+
+    zone: str
+    chosen: str
 
 
 @final
@@ -452,6 +477,7 @@ class AccountsCopyPart:
 ControlRecord: TypeAlias = (
     Claim
     | Resignation
+    | Placement
     | BatchHeader
     | OffsetNumbering
     | LeaderNumbering
@@ -514,7 +540,11 @@ def encode_control_record(record: ControlRecord) -> Entry:
             return Entry(CLAIM_KEY, orjson.dumps({"kind": "claim", **_claim_fields(record)}))
         case Resignation(term=term, claim=claim, successor=successor):
             fields = {"kind": "resign", "term": term, "successor": successor, **_claim_fields(claim)}
+            if record.cause is not ResignationCause.UNKNOWN:
+                fields["cause"] = record.cause.value
             return Entry(CLAIM_KEY, orjson.dumps(fields))
+        case Placement():
+            return Entry(PLACEMENT_KEY, orjson.dumps({"zone": record.zone, "chosen": record.chosen}))
         case BatchHeader(term=term, batch=batch, records=records, revision=revision):
             header_fields: dict[str, object] = {"term": term, "batch": batch, "records": records, "revision": revision}
             if record.requests:
@@ -600,7 +630,8 @@ def decode_control_record(key: bytes, value: bytes | None) -> ControlRecord | No
         if key == CLAIM_KEY and fields["kind"] == "claim":
             return _decode_claim(fields)
         if key == CLAIM_KEY and fields["kind"] == "resign":
-            return Resignation(Term(_integer(fields["term"])), _decode_claim(fields), str(fields["successor"]))
+            cause = _RESIGNATION_CAUSES.get(str(fields.get("cause")), ResignationCause.UNKNOWN)
+            return Resignation(Term(_integer(fields["term"])), _decode_claim(fields), str(fields["successor"]), cause)
         if key == NUMBERING_KEY:
             return LeaderNumbering()
         if key == OWNERSHIP_KEY:
@@ -714,6 +745,8 @@ def _decode_extension(key: bytes, fields: Mapping[str, object]) -> ControlRecord
         return LossAcceptance(str(fields["topic"]))
     if key == STOP_KEY:
         return WriteStop(str(fields["topic"]))
+    if key == PLACEMENT_KEY:
+        return Placement(str(fields["zone"]), str(fields["chosen"]))
     if key == LOSS_KEY:
         return LossReport(Revision(_integer(fields["revision"], _REPORTED_REVISION_LIMIT)))
     if key == SKIP_KEY:

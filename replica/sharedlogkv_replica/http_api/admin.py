@@ -7,6 +7,7 @@ Endpoints:
     GET /status: The status as JSON. It needs `monitor`.
     POST /leader/transfer?to=NAME: Moves the leadership to this replica, or without `to` to the first standby. 200 means
         that the leader has resigned, or that `to` already leads. After 503 or 504, the leader may still change.
+        The chosen leader stays, even outside the zone of the partition's broker.
     POST /take-over?store=ID: Requests a take-over (docs/moving.md#take-over-a-topic). 202 means that the request is
         valid for 30 seconds. `/status` shows the new owner when the take-over has ended.
     POST /revisions/lost?through=REVISION: Makes the store skip revisions that its log has lost. `store.skippedTo` in

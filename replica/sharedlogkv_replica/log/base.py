@@ -135,6 +135,11 @@ class SharedLog(ABC):
         return True
 
     @property
+    def broker_zone(self) -> str:
+        """The zone of the broker that takes the appends, as of the last `identify`; empty if it is unknown."""
+        return ""
+
+    @property
     def token_outage(self) -> Outage | None:
         """The reason why the access token of the login is not renewed; None if it is, or if the log needs none."""
         return None

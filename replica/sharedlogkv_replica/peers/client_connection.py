@@ -137,10 +137,15 @@ class PeerClientConnection(asyncio.Protocol):
         report = self._report()
         self.send(
             ReportRequest(
-                report.position, report.is_eligible, report.donor_address, report.awaits_digest, report.confirmed_at
+                report.position,
+                report.is_eligible,
+                report.donor_address,
+                report.awaits_digest,
+                report.confirmed_at,
+                report.zone,
             ),
             self._on_report_response,
-            size_bytes=MESSAGE_OVERHEAD_BYTES + len(report.donor_address),
+            size_bytes=MESSAGE_OVERHEAD_BYTES + len(report.donor_address) + len(report.zone),
         )
 
     def close_when_idle(self) -> None:

@@ -92,6 +92,7 @@ class ReportRequest(msgspec.Struct, frozen=True, array_like=True, tag=4, gc=Fals
     donor_address: str = ""
     awaits_digest: bool = False
     confirmed_at: Offset | None = None
+    zone: str = ""
 
 
 class SnapshotRequest(msgspec.Struct, frozen=True, array_like=True, tag=5, gc=False):

@@ -211,7 +211,12 @@ class PeerServerConnection(asyncio.Protocol):
         assert not isinstance(request, WriteRequest)
         if isinstance(request, ReportRequest):
             report = PeerReport(
-                request.position, request.eligible, request.donor_address, request.awaits_digest, request.confirmed_at
+                request.position,
+                request.eligible,
+                request.donor_address,
+                request.awaits_digest,
+                request.confirmed_at,
+                request.zone,
             )
             self._server.on_report(self.peer, report)
             self._send(ReportResponse(number, self._server.leader.is_stalled, self._server.summarize_map()))

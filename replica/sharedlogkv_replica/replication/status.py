@@ -18,6 +18,13 @@ Fields:
     leader.leaseHolds: True on a leader if the log has acknowledged one of its batches within `--lease-seconds`.
     leader.refusal: The reason why the log refused this replica's claim, such as a missing ACL.
     leader.claimFailure: The cause of this replica's last failed claim.
+    leader.zone, leader.brokerZone: This replica's zone, and the rack of the broker that leads the partition. These
+        and the next two fields are missing in a replica without a zone.
+    leader.placement: On the leader, `InZone` if the zones match, or `Chosen` after a person's transfer. Otherwise the
+        reason why it has not moved: `NoZone` (the broker has no rack), `NoReplicaInZone`, `PartitionSettling`,
+        `ReplicasSettling`, or `BackingOff` after an earlier move.
+    leader.handoverCause: The reason why the previous leader resigned: `zone`, `chosen`, `unreachable`, or `ineligible`,
+        as when it stops. It is null after a failover.
     ownership: `owner`, `topicId` and `storeId` in the log, or null for each if the log names no owner. The field is
         null until the whole log is read.
     restore: `state` is `None`, `Awaited`, `Running` or `Finished`. In the middle two, the store refuses its clients.
@@ -85,6 +92,7 @@ def build_status(replica: Replica) -> dict[str, object]:
     state, follower, replay = replica.state, replica.follower, replica.follower.replay
     readiness, warnings = replica.readiness, replica.warnings()
     driver = None if replica.leader_mode is None else replica.leader_mode.election_driver
+    placement = {} if replica.leader_mode is None else replica.leader_mode.placement_driver.describe()
     return {
         "name": replica.name,
         "version": VERSION,
@@ -117,7 +125,8 @@ def build_status(replica: Replica) -> dict[str, object]:
             replica.leader_view,
             lease_holds=driver is not None and driver.long_lease_holds(),
             claim_failure=None if driver is None else driver.claim_failure,
-        ),
+        )
+        | placement,
         "ownership": _describe_ownership(replica.ownership.current) if state.has_map else None,
         "restore": _describe_restore(state.parts.restore, is_restoring=state.is_restoring) if state.has_map else None,
         "digest": {"state": state.digest_check.state.value},

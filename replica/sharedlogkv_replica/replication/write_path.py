@@ -304,5 +304,6 @@ def build_write_path(
         barrier_committer=plain,
         donor=donor,
         value_limit_bytes=settings.value_limit_bytes,
+        find_broker_zone=lambda: log.broker_zone,
     )
     return _LeaderPath(settings, follower, leader_mode, plain)

@@ -182,6 +182,11 @@ class KafkaLog(SharedLog):
         return self._clock_check.warning
 
     @property
+    def broker_zone(self) -> str:
+        """See `SharedLog`."""
+        return self._partition.metadata.find_leader_rack(PARTITION)
+
+    @property
     def token_outage(self) -> Outage | None:
         """See `SharedLog`."""
         return self._security.tokens.outage

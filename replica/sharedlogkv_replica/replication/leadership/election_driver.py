@@ -38,6 +38,7 @@ from sharedlogkv_replica.core.control_records import (
     Ownership,
     ProducerIdentity,
     Resignation,
+    ResignationCause,
     Term,
     UnreachableReport,
     encode_control_record,
@@ -47,6 +48,7 @@ from sharedlogkv_replica.core.leadership import election_events as events
 from sharedlogkv_replica.core.leadership.election import Election
 from sharedlogkv_replica.core.leadership.leader_view import LeaderView, Role
 from sharedlogkv_replica.core.leadership.reachability import Reachability
+from sharedlogkv_replica.core.placement.policy import PlacementPolicy
 from sharedlogkv_replica.core.records import Entry, Offset
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.errors import (
@@ -103,6 +105,7 @@ class ElectionDriver:
         claim_failure: the cause of this replica's last failed claim; None once a term has begun after it.
         peer_heard_at: time of the last report of any peer.
         reachability: decides when the leader counts as unreachable, and when it hands over.
+        placement: decides when the leader moves to the zone of the partition's broker.
     """
 
     def __init__(
@@ -113,6 +116,7 @@ class ElectionDriver:
         window: IdempotencyWindow,
         *,
         name: str,
+        zone: str,
         lease_seconds: float,
         peer_poll: PeerPoll,
         ask: Callable[[str, Term], Awaitable[bool]],
@@ -129,6 +133,7 @@ class ElectionDriver:
             follower: its readiness and its lag show whether this replica is eligible.
             window: gets the requests from the batch headers in the log.
             name: name of this replica.
+            zone: its zone; empty if it has none.
             lease_seconds: length of a leader's long lease. A candidate remains eligible for two of them without
                 contact to the log.
             peer_poll: gets the addresses in the log, and finds lost revisions.
@@ -154,6 +159,8 @@ class ElectionDriver:
         self._has_connection_failure = has_connection_failure
         self._send_report = send_report
         self.reachability = Reachability(name)
+        self.placement = PlacementPolicy(name, zone)
+        self._resignation_cause = ResignationCause.INELIGIBLE  # another one only within `_resign_for`
         self._on_view = on_view
         self.view = election.view
         self.leader_changes = 0
@@ -243,7 +250,11 @@ class ElectionDriver:
         self.peer_heard_at = clock.monotonic()
         self._peers[name] = report, self.peer_heard_at
 
-    def transfer(self, successor: str) -> "asyncio.Future[None]":
+    def find_peer_address(self, name: str) -> str:
+        """Return the address in the last report of a peer; empty if the peer is unknown, or too unwell to donate."""
+        return self._peers[name][0].donor_address if name in self._peers else ""
+
+    def transfer(self, successor: str, cause: ResignationCause = ResignationCause.CHOSEN) -> "asyncio.Future[None]":
         """Transfer the leadership to `successor`; an empty name means the best standby.
 
         The future ends once this replica has resigned. The future's errors:
@@ -256,16 +267,22 @@ class ElectionDriver:
         if self._committer.term is None:
             fail(resigned, NoLeader("this replica does not lead, so it can't transfer the leadership"))
         elif successor == self._name:
+            self.placement.choice.choose(successor)
             resigned.set_result(None)  # it already leads
         elif not eligible or (successor and successor not in eligible):
             fail(resigned, NoStandby(f"eligible to lead: {', '.join(eligible) or 'no other replica'}"))
-        elif any(
-            isinstance(effect, events.SendResignation) for effect in self._dispatch(events.TransferRequested(successor))
-        ):
+        elif self._resign_for(successor, cause):
             self._transfers.append(resigned)
         else:
             fail(resigned, NoLeader("this replica no longer leads, or does not lead yet; try again"))
         return resigned
+
+    def _resign_for(self, successor: str, cause: ResignationCause) -> bool:
+        """Ask the election to resign in favor of `successor`. Return whether it does."""
+        self._resignation_cause = cause
+        effects = self._dispatch(events.TransferRequested(successor))
+        self._resignation_cause = ResignationCause.INELIGIBLE
+        return any(isinstance(effect, events.SendResignation) for effect in effects)
 
     def stop(self) -> None:
         """Transfer the leadership if this replica has it, and never claim it again."""
@@ -289,8 +306,10 @@ class ElectionDriver:
                 self._is_refused, self._has_followed_leader = False, self.is_eligible
                 if record.digest is not None and self.view.role is Role.FOLLOWER and record.term == self.view.term:
                     self._state.digest_check.note_agreement(offset)
-            elif isinstance(record, Claim):
-                self._leader_lease_seconds = record.lease_ms / 1000
+            else:
+                self.placement.apply(record, clock.monotonic(), is_replay=not self._state.has_map)
+                if isinstance(record, Claim):
+                    self._leader_lease_seconds = record.lease_ms / 1000
             self._committer.record_applied(offset, record)
             self._peer_poll.note_record(record)
         # A replay brings old requests, whose age only the log knows. A snapshot brings their ages.
@@ -404,7 +423,7 @@ class ElectionDriver:
         successor = self.reachability.choose_successor(self._peers, clock.monotonic())
         if successor is not None:
             logger.warning("most peers can't reach this leader, so it hands over", extra={"successor": successor})
-            self._dispatch(events.TransferRequested(successor))
+            self._resign_for(successor, ResignationCause.UNREACHABLE)
 
     def check_eligibility(self) -> None:
         """Update `is_eligible`. A leader that is no longer eligible resigns."""
@@ -434,7 +453,8 @@ class ElectionDriver:
     def _rank_standbys(self) -> Sequence[str]:
         """Return the eligible peers, and announce the first ones as the standbys.
 
-        The highest position of the map comes first, then the order of the names.
+        The highest position of the map comes first, then the order of the names. For a resignation, a peer in the zone
+        of the partition's broker comes before all others.
         """
         oldest = clock.monotonic() - PEER_REPORT_SECONDS
         self._peers = {name: (report, at) for name, (report, at) in self._peers.items() if at > oldest}
@@ -448,7 +468,9 @@ class ElectionDriver:
         if standbys != self._sent_standbys or clock.monotonic() > self._sent_standbys_at + STANDBYS_SECONDS:
             self._committer.standbys = self._sent_standbys = standbys  # the next batch header brings them to the peers
             self._sent_standbys_at = clock.monotonic()
-        self._dispatch(events.StandbysRanked(standbys))
+        preferred = self.placement.find_preferred(clock.monotonic())
+        eligible.sort(key=lambda name: name != preferred)
+        self._dispatch(events.StandbysRanked(eligible[:MAX_STANDBYS]))
         return eligible
 
     def _dispatch(self, event: events.ElectionEvent) -> Sequence[events.Effect]:
@@ -510,7 +532,7 @@ class ElectionDriver:
             case events.SendHeartbeat(term):
                 self._committer.send_heartbeat(term)
             case events.SendResignation(term, claim, successor):
-                self._committer.resign(Resignation(term, claim, successor))
+                self._committer.resign(Resignation(term, claim, successor, self._resignation_cause))
             case _:
                 assert_never(effect)
 

@@ -93,6 +93,7 @@ class PeerReport:
         donor_address: `host:port` at which new replicas may ask it for a snapshot; empty if it can't donate.
         awaits_digest: True while it needs a digest in the log to verify a snapshot.
         confirmed_at: offset of the last digest that has matched its map; None if there was none.
+        zone: its zone; empty if it has none, and in earlier releases.
     """
 
     position: Position
@@ -100,6 +101,7 @@ class PeerReport:
     donor_address: str = ""
     awaits_digest: bool = False
     confirmed_at: Offset | None = None
+    zone: str = ""
 
 
 class MapSummary(msgspec.Struct, frozen=True, array_like=True, gc=False):

@@ -10,6 +10,7 @@ The path of a write, and the path of a change of the leader:
 import asyncio
 import functools
 import logging
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from sharedlogkv_replica.core.control_records import LEADER_VERSION, Term, UnreachableReport
@@ -29,6 +30,7 @@ from sharedlogkv_replica.replication.leadership.leader import ConnectLeader, Map
 from sharedlogkv_replica.replication.leadership.lease_expiry import expire_leases
 from sharedlogkv_replica.replication.leadership.local_leader import LocalLeader
 from sharedlogkv_replica.replication.leadership.peer_poll import AskPeer, PeerPoll
+from sharedlogkv_replica.replication.leadership.placement_driver import PlacementDriver
 from sharedlogkv_replica.replication.leadership.unreachable import explain_unreachable
 from sharedlogkv_replica.replication.leadership.write_router import WriteRouter, WriteRouterLimits
 from sharedlogkv_replica.replication.start.donor import SnapshotDonor
@@ -49,6 +51,7 @@ class LeaderSettings:
         write_timeout_seconds: longest time from the arrival of a write to its answer.
         connect: connects to a leader on another replica; None if there are no peers.
         ask_peer: asks another replica about its map; None if there are no peers.
+        zone: zone of this replica; empty if it has none.
     """
 
     name: str
@@ -58,6 +61,7 @@ class LeaderSettings:
     write_timeout_seconds: float
     connect: ConnectLeader | None = None
     ask_peer: AskPeer | None = None
+    zone: str = ""
 
 
 class LeaderMode:
@@ -68,6 +72,7 @@ class LeaderMode:
         address: see `LeaderSettings`.
         peer_poll: asks the known peers about their maps.
         election_driver: runs the election.
+        placement_driver: moves the leadership to the zone of the partition's broker.
         cut_off_detector: tells whether other replicas reach the log while this one does not.
         write_router: sends writes to the leader.
         local_leader: this replica as a leader, for the peer server.
@@ -83,6 +88,7 @@ class LeaderMode:
         barrier_committer: PlainCommitter,
         donor: SnapshotDonor,
         value_limit_bytes: int,
+        find_broker_zone: Callable[[], str],
     ) -> None:
         """Create the parts. They claim nothing and open no connection before `run`.
 
@@ -94,10 +100,12 @@ class LeaderMode:
             barrier_committer: appends the reports about an unreachable leader.
             donor: tells whether this replica can donate.
             value_limit_bytes: size of the largest value that the HTTP API accepts.
+            find_broker_zone: returns `SharedLog.broker_zone`.
         """
         self.committer = committer
         self._state = follower.state
         self.address = settings.address
+        self._zone = settings.zone
         self._barrier_committer = barrier_committer
         self._logged_problem = ""
         self._donor = donor
@@ -113,6 +121,7 @@ class LeaderMode:
             follower,
             window,
             name=settings.name,
+            zone=settings.zone,
             lease_seconds=settings.lease_seconds,
             peer_poll=self.peer_poll,
             ask=self._ask_leader,
@@ -120,6 +129,14 @@ class LeaderMode:
             has_connection_failure=lambda: bool(self._explain_unreachable()),
             send_report=self._report_unreachable,
             on_view=self._on_view,
+        )
+        self.placement_driver = PlacementDriver(
+            self.election_driver,
+            self._state,
+            barrier_committer,
+            zone=settings.zone,
+            find_broker_zone=find_broker_zone,
+            ask_peer=settings.ask_peer,
         )
         self.cut_off_detector = CutOffDetector(self.election_driver, self._state.staleness_ms, settings.lease_seconds)
         self._expire_leases = functools.partial(expire_leases, self._state.store.leases, committer)
@@ -148,6 +165,7 @@ class LeaderMode:
             donor_address=self._find_donor_address(),
             awaits_digest=state.is_unverified and state.digest_check.matched_at is None,
             confirmed_at=state.digest_check.confirmed_at,
+            zone=self._zone,
         )
 
     def summarize_map(self) -> MapSummary:
@@ -162,6 +180,7 @@ class LeaderMode:
     def note_report(self, name: str, report: PeerReport) -> None:
         """Process the report of a peer. A new replica need not wait for the next regular heartbeat."""
         self.election_driver.note_peer(name, report)
+        self.placement_driver.note_report(name, report)
         self._donors.note(name, report.donor_address)
         self.peer_poll.note_address(report.donor_address)
         self._state.digest_check.note_agreement(report.confirmed_at)
@@ -209,6 +228,7 @@ class LeaderMode:
                 tasks.create_task(self.election_driver.run(), name="election")
                 tasks.create_task(self._expire_leases(), name="lease-expiry")
                 tasks.create_task(self.cut_off_detector.run(), name="cut-off-detector")
+                tasks.create_task(self.placement_driver.run(), name="placement")
         finally:
             self.write_router.close()
 

@@ -7,7 +7,7 @@ rights (KIP-430). Source: the Kafka protocol guide, "Metadata API".
 import base64
 import io
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from aiokafka.protocol.metadata import MetadataRequest_v4, MetadataResponse_v4
@@ -43,6 +43,7 @@ class Metadata:
         error_code: Kafka's error code for the topic.
         topic_id: in the URL-safe base64 that Kafka's tools print; `NO_TOPIC_ID` if the broker has no ids.
         operations: a bit for the code of each ACL operation that we may use on the topic; 0 if they are not known.
+        racks: `broker.rack` of the brokers that have one, by id. It is empty if no topic was asked for.
     """
 
     brokers: Mapping[int, Address]
@@ -50,6 +51,12 @@ class Metadata:
     error_code: int = 0
     topic_id: str = NO_TOPIC_ID
     operations: int = 0
+    racks: Mapping[int, str] = field(default_factory=dict)
+
+    def find_leader_rack(self, partition: int) -> str:
+        """Return the rack of the broker that leads a partition; empty if it has none, or if no broker leads."""
+        found = self.partitions.get(partition)
+        return "" if found is None else self.racks.get(found.leader_id, "")
 
 
 _STRING: Final = CompactString("utf-8")
@@ -106,7 +113,8 @@ def parse_metadata(version: int, topic: str | None, answer: bytes) -> tuple[Meta
     if topic is None:
         return Metadata(brokers, {}), pause_ms
     [fields] = [each for each in topics if each[1] == topic]
-    return (_parse_old_topic if version == 4 else _parse_topic)(brokers, fields), pause_ms
+    metadata = (_parse_old_topic if version == 4 else _parse_topic)(brokers, fields)
+    return replace(metadata, racks={node_id: rack for node_id, _, _, rack, *_ in nodes if rack}), pause_ms
 
 
 def _parse_topic(brokers: Mapping[int, Address], fields: Sequence[Any]) -> Metadata:
