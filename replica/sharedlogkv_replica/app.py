@@ -324,13 +324,17 @@ class App:
     def _build_peer_server(self, config: Config) -> PeerServer | None:
         if self.peer_endpoint is None or self.replica.leader_mode is None:
             return None
-        return self.peer_endpoint.build_server(
+        server = self.peer_endpoint.build_server(
             self.replica.leader_mode.local_leader,
             self.replica.donor,
             on_report=self.replica.leader_mode.note_report,
             on_peer_lost=self.replica.leader_mode.election_driver.note_lost_peer,
             value_limit_bytes=config.value_limit_bytes,
         )
+        connector, driver = self.peer_endpoint.connector, self.replica.leader_mode.election_driver
+        connector.on_notice = self.replica.leader_mode.note_notice
+        driver.handover.send_notice, driver.report_to_leader = server.send_notice, connector.send_report
+        return server
 
     def _build_peer_collector(self) -> PeerCollector | None:
         if self.peer_endpoint is None or self.replica.leader_mode is None:

@@ -33,6 +33,8 @@ class Kind(enum.Enum):
     KILL = "is killed"
     STOP = "is asked to stop"
     HAND_OVER = "is asked to hand over"
+    PREPARE = "prepares for a handover that may never come"
+    SUCCEED = "prepares, and is handed the leadership"
     UNFIT = "is not fit"
     READ_LATE = "reads late"
     HEAR_LATE = "hears late of what it wrote"
@@ -74,6 +76,7 @@ class Conditions:
 
     Attributes:
         old: names of the replicas that run an earlier release.
+        fences_at_once: see `FencedPartition`.
     """
 
     size: int
@@ -82,6 +85,7 @@ class Conditions:
     drift: float
     compacts: bool = False
     old: frozenset[str] = frozenset()
+    fences_at_once: bool = False
 
 
 CONDITIONS = st.builds(
@@ -92,6 +96,7 @@ CONDITIONS = st.builds(
     drift=st.sampled_from([0.05, 0.5]),
     compacts=st.booleans(),
     old=st.frozensets(st.sampled_from("abcde"), max_size=3),
+    fences_at_once=st.booleans(),
 )
 
 
@@ -99,6 +104,7 @@ def build_cluster(random: Random, conditions: Conditions) -> Cluster:
     """Return a cluster with the largest permitted clock drift."""
     network = RandomNetwork(random, loss=conditions.loss, delay_seconds=conditions.delay_seconds)
     cluster = Cluster(random, network, compacts=conditions.compacts)
+    cluster.partition.fences_at_once = conditions.fences_at_once
     deviation = conditions.drift / (2 + conditions.drift)  # the slowest and the fastest differ by the drift
     for name in "abcde"[: conditions.size]:
         build_config = OldConfig if name in conditions.old else ElectionConfig
@@ -144,6 +150,12 @@ def inflict(cluster: Cluster, fault: Fault) -> None:
             cluster.after(fault.duration, lambda: restart(cluster, replica))
         case Kind.HAND_OVER:
             replica.transfer(cluster.random.choice(["", *names]))
+        case Kind.PREPARE:
+            replica.prepare()
+        case Kind.SUCCEED:
+            replica.prepare()
+            if leader := cluster.leader():
+                cluster.after(min(fault.duration, 1.0), lambda: leader.transfer(replica.name))
         case Kind.UNFIT:
             replica.set_eligible(False)
             cluster.after(fault.duration, lambda: replica.set_eligible(True))
@@ -217,6 +229,33 @@ def test_no_fault_makes_two_leaders_and_a_calm_cluster_has_one(
     assert len(cluster.leads) == changes, story
     assert cluster.acknowledged > acknowledged, story
     assert cluster.breaches() == [], story
+
+
+@settings(max_examples=25)
+@given(
+    seed=st.integers(0, 2**32),
+    conditions=CONDITIONS.map(lambda conditions: replace(conditions, size=3, delay_seconds=0.05)),
+    faults=fault_lists([Kind.SUCCEED, Kind.PREPARE, Kind.HAND_OVER, Kind.EXPIRY, Kind.SLEEP, Kind.KILL]),
+)
+def test_no_series_of_prepared_handovers_makes_two_leaders_or_none(
+    seed: int, conditions: Conditions, faults: list[Fault]
+) -> None:
+    cluster = go_through([Fault(Kind.SUCCEED, seed, pause=1.0, duration=0.2), *faults], seed, conditions)
+    assert cluster.leader() is not None, "\n".join(cluster.trace)
+    assert cluster.breaches() == [], "\n".join(cluster.trace)
+
+
+def test_an_epoch_that_was_prepared_in_an_earlier_term_does_not_fence_the_next_producer_id() -> None:
+    cluster = build_cluster(Random(1), Conditions(size=3, loss=0.0, delay_seconds=0.01, drift=0.05))
+    cluster.run(2)
+    first, second, third = sorted(cluster.replicas.values(), key=lambda replica: replica is not cluster.leader())
+    third.prepare()
+    cluster.run(0.1)
+    cluster.expire_producer()
+    for leader, successor in ((first, second), (second, third), (third, first)):
+        leader.transfer(successor.name)
+        cluster.run(0.3)
+        assert cluster.leader() is successor, "\n".join(cluster.trace)
 
 
 @settings(max_examples=100)

@@ -6,6 +6,7 @@ The histories are judged against a model of the partition's leader (tests/proper
 import asyncio
 import enum
 from collections.abc import Coroutine, Sequence
+from contextlib import suppress
 from typing import Any
 
 import pytest
@@ -17,7 +18,7 @@ from sharedlogkv_replica.core.records import Entry, Offset
 from sharedlogkv_replica.errors import Fenced, LogRefused, LogUnavailable, OutcomeUnknown
 from sharedlogkv_replica.log.continuity import Continuity
 from sharedlogkv_replica.log.counters import LogCounters
-from sharedlogkv_replica.log.fenced_writer import FencedWriter
+from sharedlogkv_replica.log.fenced_writer import PREPARED_SECONDS, FencedWriter
 from sharedlogkv_replica.log.kafka.coordinator import Coordinator
 from sharedlogkv_replica.log.kafka.delivery import BatchDelivery
 from tests.property.model_partition import Happening, ModelPartition
@@ -38,6 +39,7 @@ class Act(enum.Enum):
     """One step of a history."""
 
     CLAIM = "claim the log"
+    PREPARE = "raise the epoch for the next claim"
     APPEND = "append a batch of one record"
     APPEND_MORE = "append a batch of three records"
     DELIVER = "all that is late arrives"
@@ -84,6 +86,10 @@ class Contest:
                 entries = [Entry(_spell(number), b"value")] * (1 if act is Act.APPEND else 3)
                 appending = self.writers[who].append(entries, timeout_seconds=TIMEOUT_SECONDS)
                 self.outcomes[number] = await self._settle(appending, timeout_seconds)
+            case Act.PREPARE:
+                with suppress(LogUnavailable, LogRefused, TimeoutError):
+                    async with asyncio.timeout(timeout_seconds):
+                        await self.writers[who].prepare(timeout_seconds=TIMEOUT_SECONDS)
             case Act.DELIVER:
                 self.partition.deliver_late()
             case Act.FORGET:
@@ -223,6 +229,19 @@ def test_a_leader_writes_for_a_month_and_keeps_its_producer_id_if_the_coordinato
             await write(leader, Entry(b"key", b"late"))
 
     virtual_time.run(lead())
+
+
+@pytest.mark.parametrize(("seconds", "epochs"), [(PREPARED_SECONDS - 0.1, 1), (PREPARED_SECONDS + 0.1, 2)])
+def test_a_prepared_epoch_fences_nobody_and_serves_one_claim_until_it_expires(seconds: float, epochs: int) -> None:
+    async def hand_over() -> None:
+        leader, successor = Contest(ModelPartition([])).writers
+        first = (await claim(leader)).producer.epoch
+        await successor.prepare(timeout_seconds=TIMEOUT_SECONDS)
+        await write(leader, Entry(b"key", b"value"))
+        await asyncio.sleep(seconds)
+        assert [(await claim(successor)).producer.epoch - first for _ in range(2)] == [epochs, epochs + 1]
+
+    virtual_time.run(hand_over())
 
 
 def test_a_log_that_accepts_batches_of_an_earlier_claim_is_refused() -> None:

@@ -5,7 +5,7 @@ append of a claim also fences all earlier claims, even if their writers were sus
 
 A claim takes these steps:
 
-1. Raise the epoch.
+1. Raise the epoch. `prepare` takes this step in advance.
 2. Fence the other producer ids of earlier claims. The log may assign another id than before. Each old id gets a batch
    with the highest epoch, which no log assigns.
 3. Append the claim, in one batch with the records about producer ids.
@@ -58,6 +58,9 @@ from sharedlogkv_replica.log.counters import FAILURES, LogCounters, outcome_of
 FENCE_EPOCH: Final = 32_767
 """Highest epoch of a producer id. Kafka assigns only lower ones, so a batch with this epoch fences every holder of the
 id."""
+
+PREPARED_SECONDS: Final = 3.0
+"""Time for which a prepared epoch can be used. It limits the age of the checks that come with an epoch."""
 
 Appended: TypeAlias = tuple[Offset, int]
 """Offset of the first record of a batch, and the timestamp of its records in ms since the epoch."""
@@ -141,6 +144,7 @@ class FencedWriter:
         self._counters = counters
         self._producer: ProducerIdentity | None = None  # identity of the valid claim
         self._generation = 0  # of the log, at the time of the claim
+        self._prepared: tuple[ProducerIdentity, int, float] | None = None  # with the generation, and its expiry
         self._closed = False
         self.appended_ms = 0
 
@@ -148,6 +152,31 @@ class FencedWriter:
         """Return once the connections for a claim were opened, or have failed to open. It does not wait again later."""
         if self._wait_until_connected is not None:
             await self._wait_until_connected()
+
+    async def prepare(self, *, timeout_seconds: float) -> None:
+        """Raise the epoch for the next `claim`. Call `discard_prepared` if another claim reaches the log before it.
+
+        On Apache Kafka, the current leader can still append. Raises `LogUnavailable` or `LogRefused`, as `claim` does.
+        """
+        loop, generation = asyncio.get_running_loop(), self._continuity.generation
+        self.discard_prepared()
+        producer = await self._take_epoch(loop.time() + timeout_seconds)
+        self._prepared = producer, generation, loop.time() + PREPARED_SECONDS
+
+    def discard_prepared(self) -> None:
+        """Make the next claim raise the epoch by itself."""
+        self._prepared = None
+
+    async def _take_epoch(self, deadline: float) -> ProducerIdentity:
+        """Return the prepared producer identity if it is still valid, and otherwise a new one."""
+        if self._closed:
+            raise LogUnavailable("the writer was closed")
+        self._continuity.check_writable()
+        if self._prepared is not None:
+            (producer, generation, expires_at), self._prepared = self._prepared, None
+            if generation == self._continuity.generation and asyncio.get_running_loop().time() < expires_at:
+                return producer
+        return await self._next_epoch(deadline)
 
     async def claim(
         self,
@@ -190,10 +219,7 @@ class FencedWriter:
         open_producer_ids: Collection[int],
         deadline: float,
     ) -> AcknowledgedClaim:
-        if self._closed:
-            raise LogUnavailable("the writer was closed")
-        self._continuity.check_writable()
-        producer = await self._next_epoch(deadline)
+        producer = await self._take_epoch(deadline)
         for other in sorted({*open_producer_ids} - {producer.producer_id}):
             await fence(self._append_batch, other, deadline, counters=self._counters)
         entries = build_batch(producer)

@@ -30,7 +30,7 @@ from sharedlogkv_replica.peers.messages import (
     ReportRequest,
     decode_responses,
 )
-from sharedlogkv_replica.replication.leadership.leader import PeerReport
+from sharedlogkv_replica.replication.leadership.leader import HandoverNotice, PeerReport
 
 _WRITE_BUFFER_BYTES = 4 * FRAME_TARGET_BYTES  # asyncio's default of 64 KiB is less than one frame
 
@@ -67,6 +67,7 @@ class PeerClientConnection(asyncio.Protocol):
         on_ready: Callable[[], None],
         on_heard: Callable[[], None],
         on_report_response: ResponseHandler,
+        on_notice: Callable[[HandoverNotice], None],
     ) -> None:
         """Start the handshake as soon as the transport is connected.
 
@@ -78,6 +79,7 @@ class PeerClientConnection(asyncio.Protocol):
             on_ready: called when the connection may have become ready for more requests.
             on_heard: called when the authenticated peer has sent bytes.
             on_report_response: handles the response to each report.
+            on_notice: called with each notice of the peer.
         """
         self._loop = asyncio.get_running_loop()
         self._handshake = handshake
@@ -86,6 +88,7 @@ class PeerClientConnection(asyncio.Protocol):
         self._report = report
         self._on_ready = on_ready
         self._on_heard = on_heard
+        self._on_notice = on_notice
         self._on_report_response = on_report_response
         self._transport: asyncio.Transport | None = None
         self._splitter = FrameSplitter(limit_bytes=HANDSHAKE_FRAME_LIMIT_BYTES)
@@ -142,6 +145,8 @@ class PeerClientConnection(asyncio.Protocol):
                 report.donor_address,
                 report.awaits_digest,
                 report.confirmed_at,
+                report.takes_notices,
+                report.prepared_term,
                 report.zone,
             ),
             self._on_report_response,
@@ -238,6 +243,9 @@ class PeerClientConnection(asyncio.Protocol):
         for response in decode_responses(payload):
             if isinstance(response, GoAway):
                 self._is_closing = True
+                continue
+            if isinstance(response, HandoverNotice):
+                self._on_notice(response)
                 continue
             found = self._handlers.pop(response.number, None)
             if found is None:

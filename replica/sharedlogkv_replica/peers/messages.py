@@ -3,7 +3,7 @@
 | part | content |
 |---|---|
 | frame | length of the rest (4 bytes, big-endian), then a msgpack array of messages |
-| message | a request, a response or a `GoAway` |
+| message | a request, a response, a `GoAway` or a `HandoverNotice` |
 
 A frame carries all messages of one turn of the sender's event loop, so that they are encoded and decoded together. Each
 connection begins with a handshake (`peers/handshake.py`), whose frames carry one message each.
@@ -18,6 +18,7 @@ Compatibility: msgpack arrays identify a field by its position, and a message th
 - A new operation gets a new tag, and needs a new `LEADER_VERSION`. Followers send it only to a leader whose claim has
   this version (`core/leadership/leader_version.py`). New kinds of results and errors answer only new operations.
 - The requests for a snapshot go only to a peer whose handshake announces them.
+- A `HandoverNotice` goes only to a client whose report announces it.
 - Any other change needs a new `PROTOCOL_VERSION`, which stops all forwarding during a rollout.
 """
 
@@ -42,7 +43,7 @@ from sharedlogkv_replica.errors import (
     PeerFault,
     PeerRefused,
 )
-from sharedlogkv_replica.replication.leadership.leader import MapSummary
+from sharedlogkv_replica.replication.leadership.leader import HandoverNotice, MapSummary
 from sharedlogkv_replica.replication.start.exchange import SnapshotOffer, SnapshotTerms
 
 PROTOCOL_VERSION: Final = 2
@@ -92,6 +93,8 @@ class ReportRequest(msgspec.Struct, frozen=True, array_like=True, tag=4, gc=Fals
     donor_address: str = ""
     awaits_digest: bool = False
     confirmed_at: Offset | None = None
+    takes_notices: bool = False
+    prepared_term: Term | None = None
     zone: str = ""
 
 
@@ -200,11 +203,11 @@ PeerResponse: TypeAlias = (
     | HandOverResponse
     | ReportResponse
 )
-PeerMessage: TypeAlias = PeerRequest | PeerResponse | GoAway
+PeerMessage: TypeAlias = PeerRequest | PeerResponse | GoAway | HandoverNotice
 
 _ENCODER: Final = msgspec.msgpack.Encoder()
 _REQUESTS: Final = msgspec.msgpack.Decoder(list[PeerRequest])
-_RESPONSES: Final = msgspec.msgpack.Decoder(list[PeerResponse | GoAway])
+_RESPONSES: Final = msgspec.msgpack.Decoder(list[PeerResponse | GoAway | HandoverNotice])
 _DECODE_ERRORS: Final = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)  # branches may be nested
 
 
@@ -237,7 +240,7 @@ def decode_requests(payload: memoryview) -> list[PeerRequest]:
         raise PeerRefused(PeerFault.MALFORMED, f"a frame holds no requests: {error}") from None
 
 
-def decode_responses(payload: memoryview) -> list[PeerResponse | GoAway]:
+def decode_responses(payload: memoryview) -> list[PeerResponse | GoAway | HandoverNotice]:
     """Return the responses of one frame.
 
     Raises:

@@ -37,7 +37,7 @@ from sharedlogkv_replica.peers.messages import (
     ReportResponse,
 )
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
-from sharedlogkv_replica.replication.leadership.leader import MapSummary, PeerReport
+from sharedlogkv_replica.replication.leadership.leader import HandoverNotice, MapSummary, PeerReport
 
 logger = logging.getLogger(__name__)
 
@@ -66,6 +66,7 @@ class PeerConnector:
         counters: counters of all connections together.
         connect: connects a protocol object to an address.
         summarize_map: returns the summary of this replica's map.
+        on_notice: called with each notice of a leader.
     """
 
     identify: Callable[[], PeerIdentity]
@@ -74,6 +75,7 @@ class PeerConnector:
     counters: PeerCounters = field(default_factory=PeerCounters)
     connect: Connect = connect_tcp
     summarize_map: Callable[[], MapSummary] = MapSummary
+    on_notice: Callable[[HandoverNotice], None] = lambda _: None
     _leaders: "dict[RemoteLeader, None]" = field(default_factory=dict)
 
     def connect_to(self, address: str, on_ready: Callable[[], None], on_hint: Callable[[Hint], None]) -> "RemoteLeader":
@@ -83,6 +85,11 @@ class PeerConnector:
         leader.task.add_done_callback(lambda _: self._leaders.pop(leader))
         return leader
 
+    def send_report(self) -> None:
+        """Report to the leader now."""
+        for leader in self._leaders:
+            leader.send_report()
+
     async def open(
         self,
         address: str,
@@ -91,6 +98,7 @@ class PeerConnector:
         on_ready: Callable[[], None] = lambda: None,
         on_heard: Callable[[], None] = lambda: None,
         on_report_response: ResponseHandler = lambda _, *, was_sent: None,
+        on_notice: Callable[[HandoverNotice], None] = lambda _: None,
     ) -> PeerClientConnection:
         """Return a connection on which both sides have proved the secret. `PeerClientConnection` has the arguments.
 
@@ -106,6 +114,7 @@ class PeerConnector:
             on_ready=on_ready,
             on_heard=on_heard,
             on_report_response=on_report_response,
+            on_notice=on_notice,
         )
         try:
             async with asyncio.timeout(self.limits.handshake_seconds):
@@ -174,7 +183,7 @@ class RemoteLeader:
         self._on_ready = on_ready
         self._connection: PeerClientConnection | None = None
         self._on_hint = on_hint
-        self._detector = FailureDetector(connector.limits, ping=self._ping, on_hint=self._process_hint)
+        self._detector = FailureDetector(connector.limits, ping=self.send_report, on_hint=self._process_hint)
         self._connected_or_refused = asyncio.Event()
         self._is_retired = False
         self._writes = ForwardedWrites(connector.counters)
@@ -246,7 +255,8 @@ class RemoteLeader:
 
     # --- the failure detector ---
 
-    def _ping(self) -> None:
+    def send_report(self) -> None:
+        """Send a report, if there is a connection. It also serves as a ping."""
         if self._connection is not None:
             self._connection.send_report()
 
@@ -281,6 +291,7 @@ class RemoteLeader:
                     on_ready=self._on_ready,
                     on_heard=self._detector.note_heard,
                     on_report_response=self._note_report_response,
+                    on_notice=connector.on_notice,
                 )
             except PeerRefused as refused:
                 self._count_failure(refused)

@@ -11,6 +11,7 @@ from sharedlogkv_replica.aio import idle
 from sharedlogkv_replica.aio.tls_server import TlsServer
 from sharedlogkv_replica.peers.server_connection import PeerServerConnection
 from sharedlogkv_replica.peers.server_state import PeerServerState
+from sharedlogkv_replica.replication.leadership.leader import HandoverNotice
 
 
 class PeerServer:
@@ -42,6 +43,11 @@ class PeerServer:
     def accept(self) -> PeerServerConnection:
         """Return the protocol object of a new connection."""
         return PeerServerConnection(self.state)
+
+    def send_notice(self, notice: HandoverNotice) -> None:
+        """Send the notice to all connected peers that can decode it."""
+        for connection in self.state.connections:
+            connection.send_notice(notice)
 
     def _tick(self) -> None:
         """Check all connections for timeouts. One timer serves all of them."""

@@ -44,7 +44,7 @@ from sharedlogkv_replica.peers.responses import response_bound_bytes, response_o
 from sharedlogkv_replica.peers.server_state import PeerServerState
 from sharedlogkv_replica.peers.snapshot_sender import SnapshotSender
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
-from sharedlogkv_replica.replication.leadership.leader import PeerReport
+from sharedlogkv_replica.replication.leadership.leader import HandoverNotice, PeerReport
 
 logger = logging.getLogger(__name__)
 
@@ -86,6 +86,7 @@ class PeerServerConnection(asyncio.Protocol):
         self._read_paused = False
         self._write_paused = False
         self._is_authenticated = False
+        self._takes_notices = False
         self._ended = False
         self._idle_ticks = 0
         self._stalled_ticks = 0
@@ -216,8 +217,11 @@ class PeerServerConnection(asyncio.Protocol):
                 request.donor_address,
                 request.awaits_digest,
                 request.confirmed_at,
+                request.takes_notices,
+                request.prepared_term,
                 request.zone,
             )
+            self._takes_notices = request.takes_notices
             self._server.on_report(self.peer, report)
             self._send(ReportResponse(number, self._server.leader.is_stalled, self._server.summarize_map()))
         elif isinstance(request, (SnapshotRequest, PieceRequest)):
@@ -282,6 +286,12 @@ class PeerServerConnection(asyncio.Protocol):
             else:
                 self._idle_ticks = 0
                 self._transport.resume_reading()
+
+    def send_notice(self, notice: HandoverNotice) -> None:
+        """Send the notice at once, if the client can decode it."""
+        if self._takes_notices:
+            self._outbox.add(notice)
+            self._flush()
 
     # --- ending ---
 

@@ -17,7 +17,7 @@ from sharedlogkv_replica.peers.messages import (
     ReadIndexRequest,
     ReadIndexResponse,
 )
-from sharedlogkv_replica.replication.leadership.leader import Leader, MapSummary, PeerReport
+from sharedlogkv_replica.replication.leadership.leader import HandoverNotice, Leader, MapSummary, PeerReport
 from sharedlogkv_replica.replication.start.donor import SnapshotDonor
 
 
@@ -26,6 +26,9 @@ class AcceptedPeer(Protocol):
 
     def tick(self) -> None:
         """Close the connection if its client exceeded a timeout."""
+
+    def send_notice(self, notice: HandoverNotice) -> None:
+        """Send the notice, if the client can decode it."""
 
     def send_go_away(self) -> None:
         """Ask the client to send no more requests."""

@@ -265,7 +265,9 @@ class Replica:
             tasks.create_task(self.repairer.run(), name="repairer")
 
     async def drain(self) -> None:
-        """Wait until no write is queued or in flight. The caller sets the timeout."""
+        """Wait until a leader has resigned, and no write is queued or in flight. The caller sets the timeout."""
+        if self.leader_mode is not None:
+            await self.leader_mode.election_driver.handover.wait_until_ended()
         for committer in self.write_path.committers:
             await committer.drain()
 

@@ -35,14 +35,17 @@ from sharedlogkv_replica.core.leadership.election_events import (
     ElectionConfig,
     ElectionEvent,
     EligibilityChanged,
+    HandoverAnnounced,
     Hint,
     HintReceived,
     LeaderChecked,
     PeerLost,
+    PrepareClaim,
     RecordApplied,
     RequestHandOver,
     ResignationAcknowledged,
     ResignationFailed,
+    ResignationReceived,
     SendHeartbeat,
     SendResignation,
     StandbysRanked,
@@ -111,6 +114,7 @@ class SimulatedReplica:
         self._producer: ProducerIdentity | None = None  # None if it can no longer append
         self._term: Term | None = None  # term of our newest claim, in which batches may be sent
         self._leading: Term | None = None  # term in which writes are accepted
+        self._prepared: ProducerIdentity | None = None  # never expires: safety must not depend on that
         self._batch = 0
         self._open_batches: dict[tuple[Term, int], int] = {}  # batches in doubt, with their producer ids
         self._work: deque[Callable[[], None]] = deque()
@@ -169,6 +173,12 @@ class SimulatedReplica:
     def transfer(self, successor: str) -> None:
         self._act(lambda: self.step(TransferRequested(successor)))
 
+    def prepare(self) -> None:
+        """Announce a handover from the leader that this replica follows, whether it will come or not."""
+        term = self.election.view.term
+        if term is not None and not self._is_old:
+            self._act(lambda: self.step(HandoverAnnounced(term)))
+
     def hint(self, hint: Hint) -> None:
         """Give a hint about the leader that this replica follows, whether it is true or not."""
         term = self.election.view.term
@@ -219,9 +229,12 @@ class SimulatedReplica:
             case RequestHandOver(term=term):
                 cluster.note(self.name, f"asks the leader of term {term} to hand over")
                 self._request_hand_over(term)
-            case StartClaim(open_producer_ids=open_producer_ids):
+            case PrepareClaim():
+                cluster.note(self.name, "prepares a claim")
+                self._do(lambda: self._raise_epoch(self._keep_epoch))
+            case StartClaim(open_producer_ids=open_producer_ids, is_prepared=is_prepared):
                 cluster.note(self.name, "claims")
-                self._do(lambda: self._claim(open_producer_ids))
+                self._do(lambda: self._claim(open_producer_ids, is_prepared=is_prepared))
             case BecomeLeader(term=term):
                 cluster.note(self.name, f"leads in term {term}")
                 cluster.leads.append((self.name, term))
@@ -372,13 +385,22 @@ class SimulatedReplica:
                 assert_never(fate)
         self._later(DEADLINE_SECONDS, lambda: answer(ClaimFailure.UNKNOWN))
 
-    def _claim(self, open_producer_ids: frozenset[int]) -> None:
-        sent_at, network = self.now, self._cluster.network
-        self._producer = None
+    def _raise_epoch(self, done: Callable[[ProducerIdentity], None]) -> None:
+        network = self._cluster.network
 
         def initialise() -> None:
             producer = self._cluster.partition.next_producer()
-            self._later(network.delay(), lambda: send(producer))
+            self._later(network.delay(), lambda: done(producer))
+
+        self._cluster.after(network.delay(), initialise)
+
+    def _keep_epoch(self, producer: ProducerIdentity) -> None:
+        self._prepared = producer
+        self._done()
+
+    def _claim(self, open_producer_ids: frozenset[int], *, is_prepared: bool) -> None:
+        sent_at, prepared = self.now, self._prepared
+        self._producer = self._prepared = None
 
         def send(producer: ProducerIdentity) -> None:
             for other in open_producer_ids - {producer.producer_id}:
@@ -403,7 +425,10 @@ class SimulatedReplica:
                 self._producer, self._term, self._batch = producer, Term(outcome), 0
                 self._done(ClaimAcknowledged(outcome, producer, sent_at))
 
-        self._cluster.after(network.delay(), initialise)
+        if is_prepared and prepared is not None:
+            send(prepared)
+        else:
+            self._raise_epoch(send)
 
     def _send_batch(self, term: Term, *, records: int) -> None:
         sent_at, producer = self.now, self._producer
@@ -434,6 +459,9 @@ class SimulatedReplica:
 
     def _resign(self, resignation: Resignation) -> None:
         def finish(outcome: Offset | ClaimFailure) -> None:
+            if outcome is ClaimFailure.FENCED and not self._is_old:
+                for peer in self._cluster.replicas.values():
+                    peer._receive(resignation)
             failed = isinstance(outcome, ClaimFailure)
             if failed and outcome is not ClaimFailure.NOT_WRITTEN:
                 self._producer = None
@@ -443,6 +471,10 @@ class SimulatedReplica:
             self._done(ResignationFailed())
         else:
             self._send(self._producer, [resignation], finish)
+
+    def _receive(self, resignation: Resignation) -> None:
+        if not self._is_old:
+            self._later(self._cluster.network.delay(), lambda: self.step(ResignationReceived(resignation)))
 
     def _standbys(self) -> tuple[str, ...]:
         return tuple(name for name in self._cluster.replicas if name != self.name)

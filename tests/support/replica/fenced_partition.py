@@ -42,11 +42,13 @@ class FencedPartition:
         clock: tells the time, in seconds.
         records: in log order.
         end: the offset of the next one.
+        fences_at_once: True if raising an epoch already fences the earlier ones, unlike on Apache Kafka.
     """
 
     clock: Callable[[], float]
     records: list[Appended] = field(default_factory=list)
     end: int = 0
+    fences_at_once: bool = False
     _next: ProducerIdentity = field(default_factory=lambda: ProducerIdentity(1, 0))
     _epochs: dict[int, int] = field(default_factory=dict)
 
@@ -58,6 +60,8 @@ class FencedPartition:
     def next_producer(self) -> ProducerIdentity:
         """The next epoch, as `InitProducerId` gives it."""
         producer = self._next
+        if self.fences_at_once:
+            self._epochs[producer.producer_id] = max(producer.epoch, self._epochs.get(producer.producer_id, 0))
         self._next = ProducerIdentity(producer.producer_id, producer.epoch + 1)
         return producer
 

@@ -27,6 +27,7 @@ Hints from the connection to the leader shorten it (`core/leadership/leader_hint
 | FOLLOWING | eligible, and the election timeout has expired | CHECKING | CheckLeader |
 | FOLLOWING | the same, but the log has no term, or we are the named successor | CLAIMING | StartClaim |
 | FOLLOWING | eligible, and the leader says that it is stalled | CHECKING | RequestHandOver |
+| FOLLOWING | eligible, and HandoverAnnounced for the current term | FOLLOWING | PrepareClaim |
 | CHECKING | LeaderChecked (not gone), `CHECK_TIMEOUT_SECONDS` over, a leader's record applied | FOLLOWING | |
 | CHECKING | not eligible, MapLost | FOLLOWING | |
 | CHECKING | a hint has caused the check, and the leader answers again | FOLLOWING | |
@@ -68,6 +69,8 @@ means the read lease (`core/leadership/leader_lease.py`).
 8. A healthy leader stays, unless a false hint meets a silent log. Without a hint that the leader is gone, a replica
    asks the last leader that it knows before it claims. It always reads the log to its end, which may name a newer
    leader. Only the first claim of a log and that of a named successor need no check.
+9. A prepared epoch is used once, and only if no term and no producer id has appeared since. So a prepared claim equals
+   a claim that was slow. An older epoch would be refused, or would fence the id that the log assigns now.
 
 **Limit.** A machine that was frozen together with its clock (a paused virtual machine) can't notice this. It may answer
 reads under a lease that has ended. The log still refuses its writes.
@@ -82,7 +85,7 @@ import math
 from collections.abc import Iterator
 from typing import Final, assert_never
 
-from sharedlogkv_replica.core.control_records import Claim, ControlRecord, ProducerIdentity, Term, term_of
+from sharedlogkv_replica.core.control_records import Claim, ControlRecord, ProducerIdentity, Resignation, Term, term_of
 from sharedlogkv_replica.core.leadership import election_events as events
 from sharedlogkv_replica.core.leadership.election_timer import ElectionTimer
 from sharedlogkv_replica.core.leadership.leader_hints import LeaderHints
@@ -127,6 +130,8 @@ class Election:
         self._lease: LeaderLease | None = None  # while CLAIMED or LEADING
         self._resignation: events.SendResignation | None = None  # while RESIGNING
         self._refusal: str | None = None
+        self._prepared_after: tuple[Term, frozenset[int]] | None = None  # with the open producer ids
+        self._interrupted_term: Term | None = None  # our last term that has ended because the log did not answer
 
     # ---- Queries ----
 
@@ -224,7 +229,7 @@ class Election:
         """Apply invariant 4 before anything else: after a suspension, step down or restart the election timer."""
         was_suspended = self._timer.was_suspended(now, tolerance_seconds=self._config.heartbeat_seconds)
         if self._lease is not None and now >= self._lease.append_deadline:
-            claim_delay_seconds = self._config.own_lease_expiry_seconds if was_suspended else 0.0
+            claim_delay_seconds = self._config.own_lease_expiry_seconds if was_suspended else self._note_interruption()
             yield self._step_down(events.StepDownReason.NOT_ACKNOWLEDGED, now, claim_delay_seconds=claim_delay_seconds)
         if was_suspended:
             self._restart_timer(now)
@@ -257,7 +262,7 @@ class Election:
                 self._note_failed_claim(event, now)
             case events.ClaimLost(fenced=fenced):
                 if self._lease is not None:
-                    claim_delay_seconds = self._config.own_lease_expiry_seconds if fenced else 0.0
+                    claim_delay_seconds = self._config.own_lease_expiry_seconds if fenced else self._note_interruption()
                     yield self._step_down(
                         events.StepDownReason.CLAIM_LOST, now, claim_delay_seconds=claim_delay_seconds
                     )
@@ -269,9 +274,13 @@ class Election:
             case events.TransferRequested(successor=successor):
                 if self._state is _State.LEADING and successor != self._config.name:
                     yield from self._resign(events.StepDownReason.TRANSFERRED, successor=successor)
-            case events.StopRequested():
+            case events.HandoverAnnounced(term=term):
+                yield from self._prepare_claim(term)
+            case events.ResignationReceived(resignation=resignation):
+                self._accept_resignation(resignation, now)
+            case events.StopRequested(successor=successor):
                 self._is_stopping = True
-                yield from self._give_up_leadership(events.StepDownReason.STOPPING)
+                yield from self._give_up_leadership(events.StepDownReason.STOPPING, successor)
             case events.ResignationAcknowledged():
                 if self._resignation is not None:
                     self._history.resign(self._resignation.term, successor=self._resignation.successor)
@@ -327,10 +336,23 @@ class Election:
         """Return the time from which this replica checks the leader for this cause."""
         history, timer = self._history, self._timer
         if cause is _CheckCause.TIMEOUT:
-            return timer.expires_at(history.election_timeout_seconds())
+            return timer.expires_at(0.0 if self._is_interrupted() else history.election_timeout_seconds())
         if cause is _CheckCause.HINT:
             return self._hints.expires_at(history.current_term, timer, delay_seconds=history.rank_delay_seconds())
         return self._hints.hand_over_at(timer, delay_seconds=history.rank_delay_seconds())
+
+    def _note_interruption(self) -> float:
+        """Note that our term ends because the log does not answer. Return the time in which only peers may claim.
+
+        After this time, this replica checks as soon as it is eligible, so that writes resume when an outage ends.
+        """
+        assert self._lease is not None
+        self._interrupted_term = self._lease.term
+        return self._config.grace_seconds + self._config.jitter * self._config.rank_seconds
+
+    def _is_interrupted(self) -> bool:
+        current_term = self._history.current_term
+        return current_term is not None and current_term.is_ours and current_term.term == self._interrupted_term
 
     def _restart_timer(self, now: float) -> None:
         """Restart the election timer: a leader was heard, or this replica could not have heard one."""
@@ -353,6 +375,13 @@ class Election:
             yield self._step_down(events.StepDownReason.SUPERSEDED, now)
         if self._resignation is not None and current_term.term > self._resignation.term:
             self._end_resignation(now)
+
+    def _accept_resignation(self, resignation: Resignation, now: float) -> None:
+        current_term = self._history.current_term
+        # After a lost tail, another claim may have the same offset.
+        is_current = current_term is not None and not current_term.is_ours and current_term.claim == resignation.claim
+        if is_current and self._history.resign(resignation.term, successor=resignation.successor):
+            self._restart_timer(now)
 
     def _note_hint(self, term: Term, hint: events.Hint, now: float) -> None:
         current_term = self._history.current_term
@@ -395,15 +424,25 @@ class Election:
             self._hints.clear()
         if self._check_cause is _CheckCause.TIMEOUT:
             self._timer.restart(now)
+        if self._is_interrupted():  # a check may fail at once
+            self._timer.delay_claim(self._check_deadline - events.CHECK_TIMEOUT_SECONDS + self._config.grace_seconds)
 
     # ---- Claiming ----
+
+    def _prepare_claim(self, term: Term) -> Iterator[events.Effect]:
+        if self._state is _State.FOLLOWING and self._is_eligible and not self._is_stopping and self.view.term == term:
+            self._prepared_after = term, self._history.open_producer_ids
+            yield events.PrepareClaim(term)
 
     def _start_claim(self) -> events.Effect:
         self._state = _State.CLAIMING
         self._hints.clear()
         current_term = self._history.current_term
         self._pending_claim = PendingClaim(None if current_term is None else current_term.term)
-        return events.StartClaim(self._history.open_producer_ids)
+        open_ids = self._history.open_producer_ids
+        is_prepared = current_term is not None and self._prepared_after == (current_term.term, open_ids)
+        self._prepared_after = None
+        return events.StartClaim(open_ids, is_prepared)
 
     def _has_rival(self) -> bool:
         """Return whether another replica has begun a term while our claim is in flight.
@@ -492,13 +531,13 @@ class Election:
         self._timer.delay_claim(now + claim_delay_seconds)
         return events.StepDown(lease.term, reason)
 
-    def _give_up_leadership(self, reason: events.StepDownReason) -> Iterator[events.Effect]:
+    def _give_up_leadership(self, reason: events.StepDownReason, successor: str = "") -> Iterator[events.Effect]:
         """Resign because this replica is no longer eligible.
 
         A claim in flight is resigned after its acknowledgement.
         """
         if self._lease is not None:
-            yield from self._resign(reason, successor="")
+            yield from self._resign(reason, successor=successor)
         elif self._state is _State.CHECKING:
             self._state = _State.FOLLOWING
 
@@ -521,6 +560,7 @@ class Election:
 
     def _lose_map(self, now: float) -> Iterator[events.Effect]:
         self._history.reset()
+        self._prepared_after = self._interrupted_term = None
         self._hints = LeaderHints()
         self._is_eligible = False
         self._refusal = None

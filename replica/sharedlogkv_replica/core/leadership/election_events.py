@@ -25,7 +25,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, TypeAlias
 
-from sharedlogkv_replica.core.control_records import Claim, ControlRecord, ProducerIdentity, Term
+from sharedlogkv_replica.core.control_records import Claim, ControlRecord, ProducerIdentity, Resignation, Term
 from sharedlogkv_replica.core.records import Offset
 
 CHECK_TIMEOUT_SECONDS: Final = 3.0
@@ -220,13 +220,29 @@ class TransferRequested:
 
 
 @dataclass(frozen=True, slots=True)
+class HandoverAnnounced:
+    """The leader of `term` is about to name this replica as its successor. It may never do so."""
+
+    term: Term
+
+
+@dataclass(frozen=True, slots=True)
+class ResignationReceived:
+    """A leader has sent its resignation directly, because the log has refused it. It has given up its lease."""
+
+    resignation: Resignation
+
+
+@dataclass(frozen=True, slots=True)
 class StopRequested:
-    """This replica is about to stop (SIGTERM). It never claims again."""
+    """This replica is about to stop (SIGTERM). It never claims again. An empty name means the best standby."""
+
+    successor: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class ResignationAcknowledged:
-    """Our resignation is in the log."""
+    """Our resignation is in the log, or was sent to the followers because the log has refused it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -259,6 +275,8 @@ ElectionEvent: TypeAlias = (
     | ClaimLost
     | CutOffFromLog
     | TransferRequested
+    | HandoverAnnounced
+    | ResignationReceived
     | StopRequested
     | ResignationAcknowledged
     | ResignationFailed
@@ -291,6 +309,13 @@ class RequestHandOver:
 
 
 @dataclass(frozen=True, slots=True)
+class PrepareClaim:
+    """Raise the epoch for the claim that will follow `term`, and append nothing. No event reports the outcome."""
+
+    term: Term
+
+
+@dataclass(frozen=True, slots=True)
 class StartClaim:
     """Append the records of `records_of_claim`.
 
@@ -298,9 +323,11 @@ class StartClaim:
 
     Attributes:
         open_producer_ids: argument for `records_of_claim` and for `FencedWriter.claim`.
+        is_prepared: True if the claim may use the epoch of the last `PrepareClaim`.
     """
 
     open_producer_ids: frozenset[int]
+    is_prepared: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -338,5 +365,12 @@ class SendResignation:
 
 
 Effect: TypeAlias = (
-    CheckLeader | RequestHandOver | StartClaim | BecomeLeader | StepDown | SendHeartbeat | SendResignation
+    CheckLeader
+    | RequestHandOver
+    | PrepareClaim
+    | StartClaim
+    | BecomeLeader
+    | StepDown
+    | SendHeartbeat
+    | SendResignation
 )

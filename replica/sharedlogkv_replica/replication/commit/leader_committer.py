@@ -25,7 +25,7 @@ from sharedlogkv_replica.core.records import Entry, Offset
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.errors import Fenced, NoLeader, OutcomeUnknown, ReplicaError
 from sharedlogkv_replica.log.base import SharedLog
-from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim, NoFence
+from sharedlogkv_replica.log.fenced_writer import PREPARED_SECONDS, AcknowledgedClaim, NoFence
 from sharedlogkv_replica.replication.commit.committer import (
     APPEND_ERRORS,
     APPEND_TIMEOUT_SECONDS,
@@ -156,11 +156,25 @@ class LeaderCommitter(Committer):
 
     # --- requests of the election driver ---
 
+    def prepare_claim(self, on_prepared: Callable[[], None]) -> None:
+        """Queue the preparation of a claim. A failure is ignored, because the claim tries again and reports it."""
+
+        async def prepare() -> None:
+            with contextlib.suppress(*APPEND_ERRORS):
+                await self._fenced_writer.prepare(timeout_seconds=PREPARED_SECONDS)
+                on_prepared()
+
+        self._append_first(prepare)
+
     def claim(
-        self, build_batch: Callable[[ProducerIdentity], Sequence[Entry]], *, open_producer_ids: Collection[int]
+        self,
+        build_batch: Callable[[ProducerIdentity], Sequence[Entry]],
+        *,
+        open_producer_ids: Collection[int],
+        is_prepared: bool = False,
     ) -> None:
         """Queue a claim. The callbacks report its result."""
-        self._append_first(lambda: self._claim(build_batch, open_producer_ids))
+        self._append_first(lambda: self._claim(build_batch, open_producer_ids, is_prepared=is_prepared))
 
     def resign(self, record: Resignation) -> None:
         """Queue a resignation, after `end_term`. The callbacks report its result."""
@@ -211,8 +225,14 @@ class LeaderCommitter(Committer):
     # --- appending ---
 
     async def _claim(
-        self, build_batch: Callable[[ProducerIdentity], Sequence[Entry]], open_producer_ids: Collection[int]
+        self,
+        build_batch: Callable[[ProducerIdentity], Sequence[Entry]],
+        open_producer_ids: Collection[int],
+        *,
+        is_prepared: bool,
     ) -> None:
+        if not is_prepared:
+            self._fenced_writer.discard_prepared()
         await self._fenced_writer.wait_until_connected()
         sent_at = self._busy_since = clock.monotonic()
 

@@ -122,6 +122,7 @@ class Follower:
         distance: measured by the poll.
         open_transaction: a transaction of another program that keeps this replica from reading on.
         loss_found: set when `state.lost` has a pending loss; cleared by `loss_reporter.py`.
+        on_reachable: called when an outage of the log has ended.
         is_urgent: True while the map is so far behind that records go before reads; set by `LoadShedder`.
         last_active_at: time of the last sign of activity (monotonic clock, seconds), for the liveness probe.
     """
@@ -175,6 +176,7 @@ class Follower:
         self.distance = Distance()
         self.open_transaction = OpenTransaction(log)
         self.loss_found = self._gate.loss_found
+        self.on_reachable: Callable[[], None] = lambda: None
         self.is_urgent = False
         self.last_active_at = clock.monotonic()
         self._outages: dict[str, float] = {}  # what fails ("read" or "query"), and since when (monotonic clock)
@@ -454,6 +456,8 @@ class Follower:
                 await self.open_transaction.check(self.state.completeness.position, await self.ask_end())
             except (LogRefused, LogUnavailable) as error:
                 self._begin_outage("query", error)
+                if clock.monotonic() > asked_at + POLL_SECONDS:  # a pause would hide the end of the outage
+                    continue
             else:
                 self._end_outage("query")
                 if asked_at - self._read_failed_at > READ_RECOVERY_SECONDS:
@@ -478,5 +482,6 @@ class Follower:
         if since is not None:
             seconds = round(clock.monotonic() - since, 1)
             logger.info("the log is reachable again", extra={"failing": failing, "seconds": seconds})
+            self.on_reachable()
         if self.state.readiness.ready and not self._outages:
             self.state.readiness = Readiness(True, Reason.SERVING, "serving")

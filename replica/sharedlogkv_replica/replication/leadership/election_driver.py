@@ -32,6 +32,7 @@ from sharedlogkv_replica.aio import clock, idle
 from sharedlogkv_replica.aio.completion import fail
 from sharedlogkv_replica.aio.tasks import start_task
 from sharedlogkv_replica.core.control_records import (
+    CLAIM_KEY,
     BatchHeader,
     Claim,
     ControlRecord,
@@ -41,6 +42,7 @@ from sharedlogkv_replica.core.control_records import (
     ResignationCause,
     Term,
     UnreachableReport,
+    decode_control_record,
     encode_control_record,
     records_of_claim,
 )
@@ -64,8 +66,9 @@ from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim
 from sharedlogkv_replica.replication.commit.leader_committer import MAX_STANDBYS, LeaderCommitter
 from sharedlogkv_replica.replication.follow.follower import Follower
 from sharedlogkv_replica.replication.leadership import hand_over
-from sharedlogkv_replica.replication.leadership.leader import PeerReport
+from sharedlogkv_replica.replication.leadership.leader import HandoverNotice, PeerReport
 from sharedlogkv_replica.replication.leadership.peer_poll import PeerPoll
+from sharedlogkv_replica.replication.leadership.prepared_handover import PreparedHandover
 
 logger = logging.getLogger(__name__)
 
@@ -105,6 +108,9 @@ class ElectionDriver:
         claim_failure: the cause of this replica's last failed claim; None once a term has begun after it.
         peer_heard_at: time of the last report of any peer.
         reachability: decides when the leader counts as unreachable, and when it hands over.
+        handover: waits for this leader's successor.
+        prepared_term: see `PeerReport`.
+        report_to_leader: sends a `PeerReport` at once.
         placement: decides when the leader moves to the zone of the partition's broker.
     """
 
@@ -160,13 +166,18 @@ class ElectionDriver:
         self._send_report = send_report
         self.reachability = Reachability(name)
         self.placement = PlacementPolicy(name, zone)
-        self._resignation_cause = ResignationCause.INELIGIBLE  # another one only within `_resign_for`
+        self._resignation_cause = ResignationCause.INELIGIBLE  # another one only within `_resign`
         self._on_view = on_view
         self.view = election.view
         self.leader_changes = 0
         self.is_eligible = False
         self.claim_failure: str | None = None
         self.peer_heard_at = -math.inf
+        self.handover = PreparedHandover()
+        self.prepared_term: Term | None = None
+        self.report_to_leader: Callable[[], None] = lambda: None
+        self._resignation: Resignation | None = None  # in flight
+        self._handover_request: tuple[str, ResignationCause] | None = None  # of the last `_begin_handover`
         self._is_stopping = False
         self._is_refused = False  # the log has refused our last claim, and no leader has appended since
         self._peers: dict[str, tuple[PeerReport, float]] = {}  # by name, with the time of the report
@@ -179,6 +190,7 @@ class ElectionDriver:
         self._checked_at = self._leader_heard_at = clock.monotonic()
         self._leader_lease_seconds = lease_seconds  # of the newest claim
         committer.attach_election(self)
+        follower.on_reachable = self.check_eligibility
         self._state.subscribe(on_applied=self.on_applied, on_lost=self.on_map_lost)
 
     @property
@@ -249,6 +261,19 @@ class ElectionDriver:
             idle.note_activity()  # the standbys change
         self.peer_heard_at = clock.monotonic()
         self._peers[name] = report, self.peer_heard_at
+        self.handover.note_report(name, report)
+
+    def note_notice(self, notice: HandoverNotice) -> None:
+        """Process a notice of the leader."""
+        if isinstance(record := decode_control_record(CLAIM_KEY, notice.resignation), Resignation):
+            if record.term == self.view.term:
+                self.placement.apply(record, clock.monotonic(), is_replay=False)
+            self._dispatch(events.ResignationReceived(record))
+        elif notice.successor == self._name:
+            self.prepared_term = None
+            self.check_eligibility()
+            if not self._dispatch(events.HandoverAnnounced(notice.term)):
+                self.report_to_leader()
 
     def find_peer_address(self, name: str) -> str:
         """Return the address in the last report of a peer; empty if the peer is unknown, or too unwell to donate."""
@@ -258,38 +283,90 @@ class ElectionDriver:
         """Transfer the leadership to `successor`; an empty name means the best standby.
 
         The future ends once this replica has resigned. The future's errors:
-            NoLeader: this replica does not lead, or it lost the leadership before it resigned.
+            NoLeader: this replica does not lead, or it lost the leadership before it resigned. Or a later
+                transfer has replaced this one.
             NoStandby: `successor` is not eligible to lead, or no other replica is.
             LogUnavailable, OutcomeUnknown, LogRefused: the resignation could not be written.
         """
         resigned: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         eligible = self._rank_standbys()
-        if self._committer.term is None:
+        if self._committer.term is None or self._is_stopping:
             fail(resigned, NoLeader("this replica does not lead, so it can't transfer the leadership"))
+        elif self.handover.successor and cause is not ResignationCause.CHOSEN:
+            fail(resigned, NoLeader("this replica already hands over"))
         elif successor == self._name:
+            self._cancel_transfer()
             self.placement.choice.choose(successor)
             resigned.set_result(None)  # it already leads
         elif not eligible or (successor and successor not in eligible):
             fail(resigned, NoStandby(f"eligible to lead: {', '.join(eligible) or 'no other replica'}"))
-        elif self._resign_for(successor, cause):
+        elif self.handover.successor and (successor, cause) == self._handover_request:
             self._transfers.append(resigned)
         else:
-            fail(resigned, NoLeader("this replica no longer leads, or does not lead yet; try again"))
+            self._cancel_transfer()
+            self._transfers.append(resigned)
+            self._begin_handover(successor, cause)
         return resigned
-
-    def _resign_for(self, successor: str, cause: ResignationCause) -> bool:
-        """Ask the election to resign in favor of `successor`. Return whether it does."""
-        self._resignation_cause = cause
-        effects = self._dispatch(events.TransferRequested(successor))
-        self._resignation_cause = ResignationCause.INELIGIBLE
-        return any(isinstance(effect, events.SendResignation) for effect in effects)
 
     def stop(self) -> None:
         """Transfer the leadership if this replica has it, and never claim it again."""
         if not self._is_stopping:
             self._is_stopping = True
-            self._rank_standbys()
-            self._dispatch(events.StopRequested())
+            if not self.handover.successor:
+                self._begin_handover("", ResignationCause.INELIGIBLE)
+
+    def _begin_handover(self, named: str, cause: ResignationCause) -> None:
+        """Let the `named` peer, or else the best standby, prepare. Then resign."""
+        self._handover_request, term = (named, cause), self._committer.term
+        successor = named or self._choose_successor()
+
+        def resign(is_prepared: bool) -> None:
+            if is_prepared or (cause is ResignationCause.CHOSEN and named in self._rank_standbys()):
+                self._resign(successor, cause)
+            elif not named:
+                self._resign(self._choose_successor(avoid=successor), cause)
+            else:
+                self._end_transfers(NoStandby(f"{named} could not prepare to lead"))
+                if self._is_stopping:
+                    self._resign(self._choose_successor(avoid=successor), ResignationCause.INELIGIBLE)
+
+        if term is not None and successor and (report := self._peers[successor][0]).takes_notices:
+            notice = HandoverNotice(term, successor, report.donor_address)
+            self.handover.begin(notice, resign, extra_seconds=self._distance.extra_seconds)
+        else:
+            self._resign(successor, cause)
+
+    def _choose_successor(self, *, avoid: str = "") -> str:
+        """Return the best standby, `avoid` only if it is the last one; an empty name if there is none."""
+        return min(self._rank_standbys(), key=lambda name: name == avoid, default="")
+
+    def _resign(self, successor: str, cause: ResignationCause) -> None:
+        self._resignation_cause = cause
+        if self._is_stopping:
+            self._dispatch(events.StopRequested(successor))
+        elif successor:
+            self._dispatch(events.TransferRequested(successor))
+        self._resignation_cause = ResignationCause.INELIGIBLE
+        if self._resignation is None:
+            lost = NoLeader("this replica no longer leads, or does not lead yet; try again")
+            self._end_transfers(lost if successor else NoStandby("eligible to lead: no other replica"))
+
+    def _cancel_transfer(self) -> None:
+        self.handover.cancel()
+        self._end_transfers(NoLeader("a later transfer of the leadership has replaced this one"))
+
+    def _end_transfers(self, error: ReplicaError | None) -> None:
+        for resigned in self._transfers:
+            if error is not None:
+                fail(resigned, error)
+            elif not resigned.done():
+                resigned.set_result(None)
+        self._transfers.clear()
+
+    def _note_prepared(self, term: Term) -> None:
+        logger.info("prepared to become the leader", extra={"after_term": term, "replica": self._name})
+        self.prepared_term = term
+        self.report_to_leader()
 
     # --- events of the follower ---
 
@@ -323,6 +400,8 @@ class ElectionDriver:
             else:
                 self._dispatch(events.RecordApplied(offset, record))
             self._track_reachability(record)
+        if not self.is_eligible and self._state.has_map and self.view.term is None:  # writes wait for a candidate
+            self.check_eligibility()
 
     def _only_moves_deadlines(self, header: BatchHeader) -> bool:
         is_checking = self._leader_check is not None and not self._leader_check.done()
@@ -378,19 +457,18 @@ class ElectionDriver:
 
     def on_claim_lost(self, *, fenced: bool) -> None:
         """See `CommitterCallbacks`."""
+        if fenced:  # on some brokers, by the epoch of the successor
+            self.handover.end(is_prepared=True)
         self._dispatch(events.ClaimLost(fenced))
 
     def on_resigned(self, error: ReplicaError | None) -> None:
         """See `CommitterCallbacks`."""
-        self._dispatch(events.ResignationAcknowledged() if error is None else events.ResignationFailed())
+        resignation, self._resignation = self._resignation, None
         if isinstance(error, Fenced):
-            error = NoLeader(f"another replica has claimed the log meanwhile: {error}")
-        for resigned in self._transfers:
-            if error is not None:
-                fail(resigned, error)
-            elif not resigned.done():
-                resigned.set_result(None)
-        self._transfers.clear()
+            is_sent = resignation is not None and self.handover.pass_on(resignation)
+            error = None if is_sent else NoLeader(f"another replica has claimed the log meanwhile: {error}")
+        self._dispatch(events.ResignationAcknowledged() if error is None else events.ResignationFailed())
+        self._end_transfers(error)
 
     # --- the election ---
 
@@ -406,6 +484,7 @@ class ElectionDriver:
             if self._timer is not None:
                 self._timer.cancel()
             self._cancel_leader_check()
+            self.handover.cancel()
 
     def _check(self) -> None:
         self.check_eligibility()
@@ -423,7 +502,8 @@ class ElectionDriver:
         successor = self.reachability.choose_successor(self._peers, clock.monotonic())
         if successor is not None:
             logger.warning("most peers can't reach this leader, so it hands over", extra={"successor": successor})
-            self._resign_for(successor, ResignationCause.UNREACHABLE)
+            self._cancel_transfer()
+            self._resign(successor, ResignationCause.UNREACHABLE)
 
     def check_eligibility(self) -> None:
         """Update `is_eligible`. A leader that is no longer eligible resigns."""
@@ -432,7 +512,7 @@ class ElectionDriver:
         is_current = self._committer.term is not None or self._staleness_seconds() <= self._max_staleness_seconds()
         is_fit = self._state.verdict.lead.allows(does_already=self._committer.term is not None)
         may_lead = self._state.has_map and self._state.ownership.may_write and is_fit
-        is_eligible = is_current and may_lead and not self._is_stopping
+        is_eligible = is_current and may_lead and (not self._is_stopping or bool(self.handover.successor))
         if is_eligible != self.is_eligible:
             self.is_eligible, self._has_followed_leader = is_eligible, False
             self._dispatch(events.EligibilityChanged(is_eligible))
@@ -516,10 +596,14 @@ class ElectionDriver:
             case events.RequestHandOver(term):
                 self._cancel_leader_check()
                 self._leader_check = asyncio.get_running_loop().create_task(self._check_stalled_leader(term))
-            case events.StartClaim(open_producer_ids):
+            case events.PrepareClaim(term):
+                self._committer.prepare_claim(lambda: self._note_prepared(term))
+            case events.StartClaim(open_producer_ids, is_prepared):
                 logger.info("claiming the leadership", extra={"replica": self._name})
                 self._committer.claim(
-                    lambda producer: self._build_claim(producer, open_producer_ids), open_producer_ids=open_producer_ids
+                    lambda producer: self._build_claim(producer, open_producer_ids),
+                    open_producer_ids=open_producer_ids,
+                    is_prepared=is_prepared,
                 )
             case events.BecomeLeader(term):
                 logger.info("became the leader", extra={"term": term, "replica": self._name})
@@ -529,10 +613,13 @@ class ElectionDriver:
                     "stepped down as the leader", extra={"term": term, "replica": self._name, "reason": reason.value}
                 )
                 self._committer.end_term(f"this replica is no longer the leader ({reason.value})")
+                if self.handover.successor:
+                    asyncio.get_running_loop().call_soon(self.handover.end)
             case events.SendHeartbeat(term):
                 self._committer.send_heartbeat(term)
             case events.SendResignation(term, claim, successor):
-                self._committer.resign(Resignation(term, claim, successor, self._resignation_cause))
+                self._resignation = Resignation(term, claim, successor, self._resignation_cause)
+                self._committer.resign(self._resignation)
             case _:
                 assert_never(effect)
 

@@ -93,6 +93,8 @@ class PeerReport:
         donor_address: `host:port` at which new replicas may ask it for a snapshot; empty if it can't donate.
         awaits_digest: True while it needs a digest in the log to verify a snapshot.
         confirmed_at: offset of the last digest that has matched its map; None if there was none.
+        takes_notices: True if it knows `HandoverNotice`. Earlier releases do not.
+        prepared_term: the term after which it has prepared a claim; None if there is none.
         zone: its zone; empty if it has none, and in earlier releases.
     """
 
@@ -101,7 +103,25 @@ class PeerReport:
     donor_address: str = ""
     awaits_digest: bool = False
     confirmed_at: Offset | None = None
+    takes_notices: bool = False
+    prepared_term: Term | None = None
     zone: str = ""
+
+
+class HandoverNotice(msgspec.Struct, frozen=True, array_like=True, tag=21, gc=False):
+    """A leader tells its followers that it hands over (`prepared_handover.py`).
+
+    Attributes:
+        term: the term that ends.
+        successor: name of the next leader.
+        address: `host:port` of the next leader; empty if it is not known.
+        resignation: the value of the resignation's record, if the log has refused it. None before the leader resigns.
+    """
+
+    term: Term
+    successor: str
+    address: str = ""
+    resignation: bytes | None = None
 
 
 class MapSummary(msgspec.Struct, frozen=True, array_like=True, gc=False):

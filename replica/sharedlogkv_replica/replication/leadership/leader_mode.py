@@ -26,9 +26,10 @@ from sharedlogkv_replica.replication.commit.plain_committer import PlainCommitte
 from sharedlogkv_replica.replication.follow.follower import Follower
 from sharedlogkv_replica.replication.leadership.cut_off import CutOffDetector
 from sharedlogkv_replica.replication.leadership.election_driver import ElectionDriver
-from sharedlogkv_replica.replication.leadership.leader import ConnectLeader, MapSummary, PeerReport
+from sharedlogkv_replica.replication.leadership.leader import ConnectLeader, HandoverNotice, MapSummary, PeerReport
 from sharedlogkv_replica.replication.leadership.lease_expiry import expire_leases
 from sharedlogkv_replica.replication.leadership.local_leader import LocalLeader
+from sharedlogkv_replica.replication.leadership.next_leader import NextLeader
 from sharedlogkv_replica.replication.leadership.peer_poll import AskPeer, PeerPoll
 from sharedlogkv_replica.replication.leadership.placement_driver import PlacementDriver
 from sharedlogkv_replica.replication.leadership.unreachable import explain_unreachable
@@ -142,10 +143,11 @@ class LeaderMode:
         self._expire_leases = functools.partial(expire_leases, self._state.store.leases, committer)
         self.local_leader = LocalLeader(committer, self.election_driver, self._state)
         limits = WriteRouterLimits(settings.write_timeout_seconds, waiting_bytes=committer.queue.limits.size_bytes)
+        self._next_leader = None if settings.connect is None else NextLeader(settings.connect)
         self.write_router = WriteRouter(
             self.local_leader,
             limits,
-            connect=settings.connect,
+            connect=None if self._next_leader is None else self._next_leader.connect,
             find_missing_feature=self._find_missing_feature,
             on_hint=self.election_driver.note_hint,
             explain_wait=self._explain_wait,
@@ -165,6 +167,8 @@ class LeaderMode:
             donor_address=self._find_donor_address(),
             awaits_digest=state.is_unverified and state.digest_check.matched_at is None,
             confirmed_at=state.digest_check.confirmed_at,
+            takes_notices=True,
+            prepared_term=self.election_driver.prepared_term,
             zone=self._zone,
         )
 
@@ -186,6 +190,12 @@ class LeaderMode:
         self._state.digest_check.note_agreement(report.confirmed_at)
         if report.awaits_digest and self.committer.term is not None:
             self.committer.send_heartbeat(self.committer.term)
+
+    def note_notice(self, notice: HandoverNotice) -> None:
+        """Process a notice of the leader."""
+        self.election_driver.note_notice(notice)
+        if self._next_leader is not None and notice.term == self.view.term and notice.address not in ("", self.address):
+            self._next_leader.expect(notice.address)
 
     def _find_donor_address(self) -> str:
         return "" if self._donor.refusal else self.address
@@ -250,6 +260,7 @@ class LeaderMode:
 
     def _on_view(self, view: LeaderView) -> None:
         self._logged_problem = ""
+        self.local_leader.submit_early_writes()
         self.write_router.set_leader(view)
 
     async def _request_hand_over(self, term: Term) -> bool:

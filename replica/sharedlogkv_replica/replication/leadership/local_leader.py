@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from sharedlogkv_replica.core.control_records import Term
+from sharedlogkv_replica.core.leadership.leader_view import Role
 from sharedlogkv_replica.core.records import Offset
 from sharedlogkv_replica.errors import ReplicaError
 from sharedlogkv_replica.replication.commit.leader_committer import LeaderCommitter
@@ -14,6 +15,10 @@ from sharedlogkv_replica.replication.commit.write_stopper import find_stop_error
 from sharedlogkv_replica.replication.leadership.election_driver import ElectionDriver
 from sharedlogkv_replica.replication.resources.load import WRITES
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
+
+EARLY_WRITE_SECONDS: Final = 0.1
+"""Time for which a candidate keeps the writes of its peers. They may read its claim before it has tested the fence, and
+a refusal would make them pause."""
 
 
 class LocalLeader:
@@ -27,6 +32,7 @@ class LocalLeader:
         self._committer = committer
         self._election_driver = election_driver
         self._state = state
+        self._early_writes: list[PendingWrite] = []
 
     @property
     def is_stalled(self) -> bool:
@@ -35,6 +41,22 @@ class LocalLeader:
 
     def write(self, pending: PendingWrite) -> None:
         """See `Leader`."""
+        if self._committer.term is None and self._election_driver.view.role is Role.CANDIDATE:
+            loop = asyncio.get_running_loop()
+            if pending.deadline > loop.time() + EARLY_WRITE_SECONDS:
+                if not self._early_writes:
+                    loop.call_later(EARLY_WRITE_SECONDS, self.submit_early_writes)
+                self._early_writes.append(pending)
+                return
+        self._submit(pending)
+
+    def submit_early_writes(self) -> None:
+        """Pass the writes that have waited for this replica's term to the committer, which may refuse them."""
+        writes, self._early_writes = self._early_writes, []
+        for pending in writes:
+            self._submit(pending)
+
+    def _submit(self, pending: PendingWrite) -> None:
         self._state.load.book_to(WRITES)
         if self._state.are_writes_stopped and (error := find_stop_error(self._state, pending.transaction)):
             pending.fail_attempt(error)
