@@ -217,6 +217,11 @@ class Replica:
         term: int | None = self._status_or_empty().get("leader", {}).get("term")
         return term
 
+    @property
+    def awaits_move(self) -> bool:
+        """True if it leads, and will hand over to the zone of the partition's broker once the replicas are calm."""
+        return bool(self._status_or_empty().get("leader", {}).get("placement") == "ReplicasSettling")
+
     def items(self, *, prefix: str = "") -> Mapping[str, tuple[int, str]]:
         """Return the version and the value of each key that begins with `prefix`."""
         with ReplicaClient(self.address, HTTP_PORT) as client:

@@ -5,11 +5,13 @@ import random
 import time
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
+from functools import partial
 from itertools import pairwise
 from pathlib import Path
 from typing import Final, TypeVar
 
 from sharedlogkv_replica.core.control_records import Claim, Resignation
+from sharedlogkv_replica.core.placement.broker_zone import SETTLE_SECONDS
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.chaos.history import Recorder
 from tests.chaos.log_watch import LogWatch
@@ -37,6 +39,8 @@ RECOVERY_SECONDS: Final = 120.0
 OUTAGE_SECONDS: Final = 0.3
 """Without a fault, writes never wait for this time."""
 
+_YOUNG_TERM_SECONDS: Final = SETTLE_SECONDS - 2
+_MOVE_SECONDS: Final = SETTLE_SECONDS + 3
 _READ_AGAIN_SECONDS: Final = 2.0
 
 
@@ -109,7 +113,19 @@ class Scene:
         """Return the leader. If the write mode has no leader, return any running replica."""
         if not self.has_leader:
             return self.chance.choice([replica for replica in self.replicas if replica.runs])
-        return (await self.until(lambda: leaders(self.replicas), "a leader"))[0]
+        return await self.until(partial(self._find_staying_leader, time.monotonic() + _MOVE_SECONDS), "a leader")
+
+    def _find_staying_leader(self, move_deadline: float) -> Replica | None:
+        """Return the leader, unless it may move to another zone before a fault hits it. A young term does not move."""
+        for leader in leaders(self.replicas):
+            if time.monotonic() > move_deadline:
+                return leader
+            claim = next((each for each in reversed(self.watch.seen) if isinstance(each.record, Claim)), None)
+            if claim is not None:
+                is_young = time.monotonic() < claim.at / 1e9 + _YOUNG_TERM_SECONDS
+                if (is_young or not leader.awaits_move) and leader.term == claim.offset and leader.role == "leader":
+                    return leader
+        return None
 
     async def follower(self) -> Replica:
         """Return a replica that does not lead, chosen by chance."""

@@ -159,6 +159,7 @@ class _Leader(msgspec.Struct, rename="camel"):
     term: int | None
     refusal: str | None
     claim_failure: str | None = None
+    zone: str = ""
 
     def to_report(self) -> LeaderReport:
         return LeaderReport(
@@ -167,6 +168,7 @@ class _Leader(msgspec.Struct, rename="camel"):
             self.term,
             self.refusal or "",
             self.claim_failure or "",
+            has_zone=bool(self.zone),
         )
 
 

@@ -1,7 +1,8 @@
 """Transfers the leadership to the pod that a user names in the annotation `sharedlog.dev/transfer-leader`.
 
 Each pass asks the leader to hand over, until the named pod leads or it is certain that it can't. Then an event reports
-the result, and the annotation is removed.
+the result, and the annotation is removed. In a store with zones, a pod that already leads gets the request too, so that
+it stays the leader.
 """
 
 from datetime import timedelta
@@ -30,18 +31,21 @@ class LeaderTransfer(AnnotationRequest):
         pods = {pod.name: pod for pod in replicas.pods}
         leader = replicas.leadership.leader
         if leader is not None and leader.name == wanted:
-            return Event(
-                False, EventReason.LEADER_TRANSFERRED.value, f"{wanted} leads, as requested, term {leader.term}"
-            )
+            must_know = replicas.leadership.follows_zone and wanted in pods
+            problem = await self._ask(resource.identity, pods[wanted], wanted=wanted) if must_know else ""
+            message = f"{wanted} leads, as requested, term {leader.term}"
+            return problem or Event(False, EventReason.LEADER_TRANSFERRED.value, message)
         if wanted not in pods:
             return self._fail(wanted, f"there is no such pod; the pods are: {', '.join(pods) or 'none'}")
         if not pods[wanted].is_ready:
             return "it is not ready"
         if leader is None or leader.name not in pods:
             return "the store has no leader"
-        return await self._ask(resource.identity, pods[leader.name], wanted=wanted)
+        problem = await self._ask(resource.identity, pods[leader.name], wanted=wanted)
+        return problem or f"{leader.name} has agreed, and {wanted} does not lead yet"
 
     async def _ask(self, identity: Identity, leader: PodView, *, wanted: str) -> str:
+        """Send the request to the leader. Return the problem; empty if it has agreed."""
         try:
             login = await self._observer.read_login(identity)
             if login is None or leader.ip is None:
@@ -49,4 +53,4 @@ class LeaderTransfer(AnnotationRequest):
             await self._replica_client.transfer_leadership(leader.ip, login, to=wanted)
         except (KubeUnavailable, KubeRefused, ReplicaUnreachable) as error:
             return str(error)
-        return f"{leader.name} has agreed, and {wanted} does not lead yet"
+        return ""

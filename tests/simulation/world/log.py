@@ -42,6 +42,8 @@ class Broker(MemoryBroker):
         upload_bytes_per_second: the rate at which a batch travels to the broker.
         connect_seconds: time from a replica's start until the connections for a claim are open.
         epoch_seconds: time that the coordinator needs for an epoch.
+        fences_at_once: True if raising an epoch already fences the earlier ones, unlike on Apache Kafka.
+        zone: rack of the broker that leads the partition.
     """
 
     def __init__(self, network: Network, **settings: Any) -> None:
@@ -50,6 +52,8 @@ class Broker(MemoryBroker):
         self.batch_listeners: list[Callable[[Sequence[LogRecord]], None]] = []
         self.losses: list[Position] = []
         self.epochs = 0
+        self.fences_at_once = False
+        self.zone = ""
         self.draw_write_seconds: Callable[[], float] = lambda: 0.0
         self.draw_answer_seconds: Callable[[], float] = lambda: 0.0
         self.upload_bytes_per_second = math.inf
@@ -81,7 +85,10 @@ class Broker(MemoryBroker):
     def next_epoch(self) -> ProducerIdentity:
         """See `MemoryPartition.next_epoch`."""
         self.epochs += 1
-        return super().next_epoch()
+        producer = super().next_epoch()
+        if self.fences_at_once:
+            self._epochs[producer.producer_id] = max(producer.epoch, self._epochs.get(producer.producer_id, 0))
+        return producer
 
     def append(self, entries: Iterable[Entry], producer: ProducerIdentity | None = None) -> Offset:
         """See `MemoryPartition.append`. Raises `OutOfSequence` if the log has lost the producer's previous batch."""
@@ -163,6 +170,11 @@ class RemoteLog(FaultyLog):
         self._is_connected = True  # False after an append without an answer, until both links work
         self._known_losses = len(broker.losses)
         self._connected_at = network.scheduler.now + broker.connect_seconds
+
+    @property
+    def broker_zone(self) -> str:
+        """See `SharedLog`."""
+        return self._broker.zone
 
     def fenced_writer(self) -> FencedWriter:
         """See `SharedLog.fenced_writer`."""

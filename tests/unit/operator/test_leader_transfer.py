@@ -28,10 +28,10 @@ async def led(*, by: str = "store-1-a", others: tuple[str, ...] = ("store-1-b",)
     return world
 
 
-def elect(world: World, name: str, *, term: int) -> None:
+def elect(world: World, name: str, *, term: int, has_zone: bool = False) -> None:
     """Has every replica say that this one leads."""
     for pod in world.kube.pods:
-        report = LeaderReport(pod["metadata"]["name"] == name, name, term, "")
+        report = LeaderReport(pod["metadata"]["name"] == name, name, term, "", has_zone=has_zone)
         world.replicas.statuses[pod["status"]["podIP"]] = ReplicaStatus(True, "Serving", "", 0.0, leadership=report)
 
 
@@ -57,6 +57,19 @@ async def test_a_pod_that_leads_already_is_reported() -> None:
     assert world.event_reasons[-1] == "LeaderTransferred"
     assert world.replicas.transfers == []
     assert world.requests == {}
+
+
+async def test_a_leader_with_a_zone_must_learn_that_it_was_chosen() -> None:
+    world = await led()
+    elect(world, "store-1-a", term=7, has_zone=True)
+    world.replicas.transfer_error = "no answer"
+    world.annotate({ANNOTATION: "store-1-a"})
+    await world.reconcile()
+    assert ANNOTATION in world.requests
+    world.replicas.transfer_error = None
+    await world.reconcile()
+    assert world.replicas.transfers == [("10.0.0.1", "store-1-a", world.operator_token)] * 2
+    assert (world.event_reasons[-1], world.requests) == ("LeaderTransferred", {})
 
 
 async def test_an_unknown_pod_is_reported_with_the_existing_pods() -> None:

@@ -42,6 +42,7 @@ def test_unknown_fields_are_ignored() -> None:
     ("change", "expected"),
     [
         ({}, LeaderReport(False, "store-2", 7, "")),
+        ({"zone": "a"}, LeaderReport(False, "store-2", 7, "", has_zone=True)),
         ({"role": "leader", "name": "store-1"}, LeaderReport(True, "store-1", 7, "")),
         ({"role": "leader", "leaseHolds": False}, LeaderReport(False, "store-2", 7, "")),
         ({"name": None, "term": None, "refusal": "no"}, LeaderReport(False, None, None, "no")),

@@ -27,6 +27,7 @@ class LeaderReport:
         term: term of the leader; None if the replica knows no leader.
         refusal: the error with which Kafka refused this replica as a leader; empty if there is none.
         claim_failure: the error of this replica's last failed claim; empty if there is none.
+        has_zone: True if this replica reports a zone.
     """
 
     is_leader: bool
@@ -34,6 +35,7 @@ class LeaderReport:
     term: int | None
     refusal: str
     claim_failure: str = ""
+    has_zone: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,12 +55,14 @@ class Leadership:
         is_reported: True if at least one replica has answered.
         refusal: the error with which Kafka refused a replica as a leader; empty if there is none.
         claim_failure: the error of a replica's last failed claim; empty if there is none.
+        follows_zone: True if a leader that no person has chosen may move to the zone of the partition's broker.
     """
 
     leader: Leader | None
     is_reported: bool
     refusal: str
     claim_failure: str = ""
+    follows_zone: bool = False
 
 
 def find_leader(reports: Mapping[str, LeaderReport]) -> Leadership:
@@ -77,6 +81,7 @@ def find_leader(reports: Mapping[str, LeaderReport]) -> Leadership:
         is_reported=bool(reports),
         refusal=next((report.refusal for report in reports.values() if report.refusal), ""),
         claim_failure=next((report.claim_failure for report in reports.values() if report.claim_failure), ""),
+        follows_zone=any(report.has_zone for report in reports.values()),
     )
 
 

@@ -8,6 +8,7 @@ The leader moves only if all of this holds:
    (`successors.py`).
 4. The backoff after the last move is over. It doubles with each move, so a successor that keeps failing costs ever
    fewer elections. Every replica counts the moves in the log, so a change of the leader does not end the backoff.
+   A leader that its peers could not reach counts as a successor that has failed.
 
 A leader that hands over anyway prefers a fit peer in the partition's zone without any wait. The order of the standbys
 stays as it is: if a zone fails with the leader, a standby in the same zone would delay the failover.
@@ -34,6 +35,8 @@ FIRST_BACKOFF_SECONDS: Final = 300.0
 LAST_BACKOFF_SECONDS: Final = 6 * 3600.0
 CALM_SECONDS: Final = 3600.0
 """The backoff begins anew if no move was needed for this time after its end."""
+QUICK_ATTEMPTS: Final = 3
+"""The backoff also begins after this many attempts that have left the leader in place, and so have paused no write."""
 
 
 class PlacementState(enum.Enum):
@@ -84,11 +87,11 @@ class PlacementPolicy:
         self._has_observed = False
         self._term: Term | None = None
         self._healthy_since = math.inf
+        self._failed_attempts = 0
         self._backoff_seconds = 0.0
         self._backoff_until = -math.inf
         self._moved_term: Term | None = None  # the term that the last move has ended
         self._last_successor = ""  # of this move
-        self._unreachable = ""  # the last leader that its peers could not reach
 
     def apply(self, record: ControlRecord, now: float, *, is_replay: bool) -> None:
         """Apply a control record. Only the first replay brings news."""
@@ -107,7 +110,7 @@ class PlacementPolicy:
             case Resignation(cause=ResignationCause.ZONE) if not is_replay:
                 self.note_move(record.term, record.successor, now)
             case Resignation(cause=ResignationCause.UNREACHABLE) if not is_replay:
-                self._unreachable = record.claim.replica
+                self.note_move(record.term, record.claim.replica, now)
 
     def observe(self, situation: Situation, now: float) -> None:
         """Note the present state."""
@@ -122,17 +125,24 @@ class PlacementPolicy:
     def note_report(self, name: str, now: float, *, zone: str, position: int, is_eligible: bool) -> None:
         """Note the report of a peer."""
         self.choice.note_report(name, now, zone=zone, is_eligible=is_eligible)
-        is_usable = is_eligible and name not in (self._name, self._unreachable)
+        is_usable = is_eligible and name != self._name
         self.successors.note_report(name, now, zone=zone, position=position, is_eligible=is_usable)
 
+    def note_failed_attempt(self, term: Term, successor: str, now: float) -> None:
+        """Note that this replica still leads `term`, although it has tried to move."""
+        self.successors.note_failure(successor)
+        self._failed_attempts += 1
+        if self._failed_attempts >= QUICK_ATTEMPTS:
+            self.note_move(term, successor, now)
+
     def note_move(self, term: Term, successor: str, now: float) -> None:
-        """Begin the backoff, because the leader of `term` tries to move. The attempt and its record count once."""
+        """Begin the backoff, because the leader of `term` has moved. Its own call and its record count once."""
         if term == self._moved_term and now < self._backoff_until:
             return
         is_first = now >= self._backoff_until + CALM_SECONDS
         seconds = FIRST_BACKOFF_SECONDS if is_first else min(2 * self._backoff_seconds, LAST_BACKOFF_SECONDS)
         self._backoff_seconds, self._backoff_until = seconds, now + seconds
-        self._moved_term, self._last_successor = term, successor
+        self._moved_term, self._last_successor, self._failed_attempts = term, successor, 0
 
     def judge(self, now: float) -> PlacementState:
         """Return why this replica, as the leader, has not moved."""

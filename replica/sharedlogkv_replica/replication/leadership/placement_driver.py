@@ -117,12 +117,15 @@ class PlacementDriver:
         term = self._election.view.term
         if term is None or self._policy.find_move(clock.monotonic()) != successor:
             return
-        self._policy.note_move(term, successor, clock.monotonic())
         self._log("the leader hands over to a replica in the zone of the partition's broker", successor=successor)
         try:
             await self._election.transfer(successor, ResignationCause.ZONE)
         except ReplicaError as error:
             self._log("the leader could not hand over", successor=successor, detail=str(error))
+            if self._election.view.term == term:
+                self._policy.note_failed_attempt(term, successor, clock.monotonic())
+                return
+        self._policy.note_move(term, successor, clock.monotonic())
 
     async def _is_reachable(self, name: str) -> bool:
         """Return whether writes could be forwarded to this peer. Its reports prove only the other direction."""

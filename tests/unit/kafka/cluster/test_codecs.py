@@ -60,7 +60,7 @@ def build_described(version):
     )
     extra = {"topic_id": uuid.UUID("fb" * 16), "topic_authorized_operations": 8} if is_new else {}
     topic = kio.MetadataResponseTopic(error_code=kio.ErrorCode.none, name="topic", partitions=(partition,), **extra)
-    broker = kio.MetadataResponseBroker(node_id=2, host=FIRST.host, port=FIRST.port)
+    broker = kio.MetadataResponseBroker(node_id=2, host=FIRST.host, port=FIRST.port, rack="b")
     answer = kio.MetadataResponse(throttle_time=datetime.timedelta(seconds=1), brokers=(broker,), topics=(topic,))
     return encode(answer)
 
@@ -96,8 +96,9 @@ def test_metadata_has_the_bytes_of_kio_and_creates_no_topic(version):
     request = kio.MetadataRequest(topics=(topic,), allow_auto_topic_creation=False, **flags)
     assert build_metadata(version, "topic", with_operations=True) == encode(request)
     epoch, topic_id, operations = (9, "-_v7-_v7-_v7-_v7-_v7-w", 8) if is_new else (-1, NO_TOPIC_ID, 0)
-    expected = Metadata({2: FIRST}, {0: PartitionMetadata(2, epoch, (2, 3), (2,))}, 0, topic_id, operations)
+    expected = Metadata({2: FIRST}, {0: PartitionMetadata(2, epoch, (2, 3), (2,))}, 0, topic_id, operations, {2: "b"})
     assert parse_metadata(version, "topic", build_described(version)) == (expected, 1000)
+    assert [expected.find_leader_rack(partition) for partition in (0, 1)] == ["b", ""]
 
 
 @pytest.mark.parametrize("version", [4, 12])
