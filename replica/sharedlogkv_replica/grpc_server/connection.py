@@ -18,11 +18,10 @@ Invariants:
        for what it does as a whole: broken frames, a flood of PINGs, no valid credentials, or no reading at all.
 """
 
-import asyncio
 from collections.abc import Callable
 from typing import Final, final
 
-from sharedlogkv_replica.aio import clock
+from sharedlogkv_replica.aio import clock, same_turn
 from sharedlogkv_replica.aio.half_close import half_close
 from sharedlogkv_replica.aio.listener import Listener
 from sharedlogkv_replica.aio.long_work import SLICE_SECONDS
@@ -84,7 +83,6 @@ class Http2Connection(ServedConnection):
         self._session = session
         self._transport = session.transport
         self._ledger = TransferLedger(server.transfers, session)
-        self._loop = asyncio.get_running_loop()
         self._http2 = Http2(streams=MAX_CALLS, names=field_names, head_bytes=server.limits.head_bytes)
         self._output = Http2Output(self._transport, self._http2, self._ledger, server.counters, self._flush_soon)
         self._intake = Intake(context, self._output, server.counters, session)
@@ -227,7 +225,7 @@ class Http2Connection(ServedConnection):
     # --- output ---
 
     def _flush_soon(self) -> None:
-        self._loop.call_soon(self._flush)
+        same_turn.call_soon(self._flush)
 
     def _flush(self) -> None:
         """Write the frames that are ready, and arrange for all that is left."""
@@ -392,6 +390,8 @@ class Http2Connection(ServedConnection):
                 self._cut()
             return
         self._sweep_calls(now)
+        if self._http2.answer_probe():
+            self._output.request_flush()
         self._control_frames = self._output.data_writes = 0
         overdue_seconds = self._context.guard.unauthenticated_seconds(self._session) - limits.sweep_seconds
         overdue_seconds -= limits.authentication_timeout_seconds

@@ -2,7 +2,9 @@
 
 The library gets a constant block in place of each one. So it never sees a field that it would refuse, and that gRPC for
 Go accepts: a malformed, empty or missing `:authority`, blanks around a value, fields of HTTP/1.1, or large metadata.
-All other frames pass unchanged. Source of the frames' form: RFC 9113 sections 4.1, 6.2 and 6.10.
+It also holds back a bandwidth probe (`Http2.answer_probe`). All other frames pass unchanged.
+
+Source of the frames' form: RFC 9113 sections 4.1, 6.2 and 6.10.
 """
 
 from typing import Final, final
@@ -14,6 +16,9 @@ PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 MAX_CONTINUATIONS: Final = 1024
 """Limit of the further frames of one block. They have room for 16 MiB, which is the limit of gRPC for Go."""
 
+BANDWIDTH_PROBE: Final = b"\0\0\x08\x06\0\0\0\0\0" + bytes([2, 4, 16, 16, 9, 14, 7, 7])
+"""The PING by which gRPC for Go measures the bandwidth-delay product. Its keepalives have another payload."""
+
 _PROTOCOL_ERROR: Final = 0x1
 _FRAME_SIZE_ERROR: Final = 0x6
 _COMPRESSION_ERROR: Final = 0x9
@@ -22,6 +27,7 @@ _ENHANCE_YOUR_CALM: Final = 0xB
 _FRAME_HEADER_BYTES: Final = 9
 _MAX_FRAME_BYTES: Final = 16_384  # the default of SETTINGS_MAX_FRAME_SIZE
 _HEADERS: Final = 0x1
+_PING: Final = 0x6
 _CONTINUATION: Final = 0x9
 _END_STREAM: Final = 0x1
 _END_HEADERS: Final = 0x4
@@ -59,6 +65,7 @@ class HeaderFilter:
         self._newest_stream_id = 0
         self._block_stream_id = 0  # 0 between two blocks
         self._block_flags = self._continuations = 0
+        self._holds_probe = False
 
     def filter(self, received: bytes) -> bytes:
         """Return the input for the library.
@@ -81,11 +88,23 @@ class HeaderFilter:
                 parts.append(data[passed:position])
                 self._take_frame(data, position, end, parts)
                 passed = end
+            elif kind == _PING and self._newest_stream_id and not self._holds_probe:
+                self._holds_probe = data[position:end] == BANDWIDTH_PROBE
+                if self._holds_probe:
+                    parts.append(data[passed:position])
+                    passed = end
             position = end
         self._passing_bytes = position - size if position > size else 0
         self._rest = data[position:]
         parts.append(data[passed:position])
         return b"".join(parts)
+
+    def release_probe(self) -> bytes:
+        """Return the held probe for the library; empty if there is none, or if the library is within a frame."""
+        if not self._holds_probe or self._passing_bytes:
+            return b""
+        self._holds_probe = False
+        return BANDWIDTH_PROBE
 
     def _take_frame(self, data: bytes, start: int, end: int, parts: list[bytes]) -> None:
         """Decode a frame of a block. After the last one, append the substitute to `parts`."""

@@ -33,6 +33,9 @@ Headers: TypeAlias = tuple[tuple[bytes, bytes], ...]
 STREAM_WINDOW_BYTES: Final = 32 * 1024
 """Input that a stream may send unasked. A larger message must wait for `Http2.widen`."""
 
+PROBE_BYTES: Final = 8 * 1024
+"""Output after which a bandwidth probe is answered. The client widens its windows only after five times as much."""
+
 _CONNECTION_WINDOW_BYTES: Final = 1 << 30  # it never closes, so that one stream can't hold back the others
 _NO_RATE_LIMIT: Final = (1 << 40, 1 << 20)
 """Burst and rate of resets, and of frames without effect, such as the input of a refused call. A limit would let one
@@ -85,6 +88,7 @@ class Http2:
         )
         self._connection.set_local_window_size(_CONNECTION_WINDOW_BYTES)
         self.is_closed = self._is_terminated = False
+        self._unprobed_bytes = 0  # output since the last answer to a bandwidth probe
 
     # --- input ---
 
@@ -148,6 +152,7 @@ class Http2:
 
     def send_data(self, stream_id: int, data: bytes) -> None:
         """Append to the body. The queue has no limit."""
+        self._unprobed_bytes += len(data)
         try:
             self._connection.send_data(stream_id, data)
         except NGH2Error:
@@ -179,6 +184,8 @@ class Http2:
 
     def take_output(self, limit_bytes: int) -> bytes:
         """Return the next frames, as far as the client's windows allow them."""
+        if self._unprobed_bytes >= PROBE_BYTES:
+            self.answer_probe()
         try:
             return self._connection.data_to_send(limit_bytes)
         except NGH2Error:
@@ -206,6 +213,22 @@ class Http2:
             self._connection.ping()
         except NGH2Error:
             return
+
+    def answer_probe(self) -> bool:
+        """Answer the client's bandwidth probe with the next output. Return False if none can be answered now.
+
+        A client in Go sends a probe after each response, unless its last one is unanswered. That doubles the packets of
+        small calls, and measures nothing. So the answer waits for `PROBE_BYTES` of output, or for the owner's sweep.
+        """
+        probe = self._filter.release_probe()
+        if not probe or self._is_terminated:
+            return False
+        self._unprobed_bytes = self.count_queued_bytes(None)
+        try:
+            self._connection.receive_data(probe)
+        except NGH2Error:
+            self.is_closed = True
+        return True
 
     def go_away(self, *, is_final: bool) -> None:
         """Tell the client to begin no more streams. Streams that are on their way are accepted unless `is_final`.
