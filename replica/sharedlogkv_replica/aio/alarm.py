@@ -22,12 +22,24 @@ class Alarm:
         self._deadline = math.inf
         self._timer: asyncio.Handle | None = None
         self._timer_at = math.inf
+        self._loop: asyncio.AbstractEventLoop | None = None  # cached, because `get_running_loop` makes a system call
+
+    @property
+    def loop(self) -> asyncio.AbstractEventLoop:
+        """The event loop."""
+        if self._loop is None:
+            self._loop = asyncio.get_running_loop()
+        return self._loop
+
+    def set_after(self, seconds: float) -> None:
+        """Replace the deadline by one that is `seconds` from now."""
+        self.set(self.loop.time() + seconds)
 
     def set(self, deadline: float) -> None:
         """Replace the deadline. It is a time of the event loop's clock, in seconds."""
         if deadline < self._timer_at:
             self.stop()
-            self._timer, self._timer_at = asyncio.get_running_loop().call_at(deadline, self._fire), deadline
+            self._timer, self._timer_at = self.loop.call_at(deadline, self._fire), deadline
         self._deadline = deadline
 
     def clear(self) -> None:
@@ -42,7 +54,7 @@ class Alarm:
 
     def _fire(self) -> None:
         deadline = self._deadline
-        is_due = deadline <= max(self._timer_at, asyncio.get_running_loop().time()) + RESOLUTION_SECONDS
+        is_due = deadline <= max(self._timer_at, self.loop.time()) + RESOLUTION_SECONDS
         self.stop()
         if is_due:
             self._on_due()
@@ -76,7 +88,7 @@ class ReusableTimeout:
             self._task.cancel()
 
     def __enter__(self) -> None:
-        task = asyncio.current_task()
+        task = asyncio.current_task(self._alarm.loop)
         assert task is not None, "a timeout needs a task"
         self._task, self._cancellations, self._is_expired = task, task.cancelling(), False
 

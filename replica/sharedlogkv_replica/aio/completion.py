@@ -2,8 +2,8 @@
 
 An `asyncio.Future` schedules one callback of the event loop, with a context of its own, for each listener. A leader
 completes hundreds of writes at once. With two futures for each write, a third of its time went into them.
-`CompletionQueue` collects the promises that end in one turn of the event loop, and runs their callbacks together in the
-next turn. Otherwise a promise behaves like a future, and can be awaited.
+`CompletionQueue` collects the promises that end in one turn of the event loop, and runs their callbacks together
+afterwards (`same_turn.py`). Otherwise a promise behaves like a future, and can be awaited.
 
 Invariants:
     1. A promise ends once: with a result, with an error, or cancelled by its caller.
@@ -15,11 +15,13 @@ import asyncio
 from collections.abc import Callable, Generator
 from typing import Any, Generic, Protocol, TypeVar, cast
 
+from sharedlogkv_replica.aio import same_turn
+
 T = TypeVar("T")
 
 
 class CompletionQueue:
-    """Runs the callbacks of all promises that ended in one turn of the event loop, in the next turn.
+    """Runs the callbacks of all promises that ended in one turn of the event loop, together.
 
     Args:
         on_run_end: called after the callbacks of each turn.
@@ -34,7 +36,7 @@ class CompletionQueue:
     def add(self, promise: "Promise[Any]") -> None:
         """Schedule the callback of `promise`, which has ended."""
         if not self._ended:
-            asyncio.get_running_loop().call_soon(self._run)
+            same_turn.call_soon(self._run)
         self._ended.append(promise)
 
     def _run(self) -> None:
@@ -205,7 +207,7 @@ class FutureLike(Protocol):
     """Common interface of `asyncio.Future` and of our own `Promise`, which has a single listener."""
 
     def add_done_callback(self, listener: Callable[[Any], object], /) -> None:
-        """Call `listener` with this future in a later turn of the loop, once it is done."""
+        """Call `listener` with this future once it is done, but never from within this call."""
         ...
 
     def done(self) -> bool:

@@ -18,6 +18,7 @@ from collections.abc import Callable
 from typing import Final, TypeAlias, final
 
 from sharedlogkv_replica.aio import clock
+from sharedlogkv_replica.aio.same_turn import SameTurn
 from sharedlogkv_replica.aio.turns import Turns
 
 SLICE_SECONDS: Final = 0.002
@@ -106,7 +107,8 @@ class _Scheduler:
             if self._free_turns and began < self._free_until:
                 self._free_turns -= 1
             else:
-                self._run_slice(began)
+                with SameTurn():  # its output leaves before other work runs
+                    self._run_slice(began)
         finally:
             self._is_scheduled = bool(self._queues)
             if self._is_scheduled:

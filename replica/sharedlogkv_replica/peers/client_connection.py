@@ -15,6 +15,7 @@ from typing import Protocol, cast
 
 from sharedlogkv_replica.aio import idle
 from sharedlogkv_replica.aio.completion import fail
+from sharedlogkv_replica.aio.same_turn import SameTurn
 from sharedlogkv_replica.errors import PeerFault, PeerRefused
 from sharedlogkv_replica.peers.counters import PeerCounters
 from sharedlogkv_replica.peers.frames import FrameSplitter, Outbox
@@ -207,6 +208,10 @@ class PeerClientConnection(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         """Process the received bytes: the handshake first, then responses."""
+        with SameTurn():  # the responses to forwarded writes leave at its end
+            self._receive(data)
+
+    def _receive(self, data: bytes) -> None:
         self._counters.received_bytes += len(data)
         self._idle_ticks = 0
         try:

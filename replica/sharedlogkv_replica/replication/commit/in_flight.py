@@ -50,7 +50,6 @@ class InFlightBatch:
         own_batches: tells the reader which records it need not read at once.
 
     Attributes:
-        ended: future that ends with the current batch; None while no batch is in flight.
         failure: why the log could not be written last time; None if it could.
     """
 
@@ -73,13 +72,21 @@ class InFlightBatch:
         self._commit_delay = commit_delay
         self._own_batches = own_batches
         self._announced_end: Position | None = None  # of the current batch
-        self.ended: asyncio.Future[None] | None = None
+        self._is_sent = False
+        self._ended: asyncio.Future[None] | None = None  # made on demand
         self.failure: ReplicaError | None = None
+
+    @property
+    def ended(self) -> "asyncio.Future[None] | None":
+        """Future that ends with the current batch; None while no batch is in flight."""
+        if self._is_sent and self._ended is None:
+            self._ended = asyncio.get_running_loop().create_future()
+        return self._ended
 
     def begin(self, batch: SentBatch, *, is_leading: bool) -> None:
         """Note that `batch` is sent now. `is_leading` is True if this replica accepts writes as the leader."""
-        assert self.ended is None, "one batch is in flight at a time"
-        self.ended = asyncio.get_running_loop().create_future()
+        assert not self._is_sent, "one batch is in flight at a time"
+        self._is_sent = True
         self._in_doubt.add(batch)
         self._queue.outage = self.failure
         if is_leading and not self._builder.is_map_behind:
@@ -109,7 +116,7 @@ class InFlightBatch:
         )
         revision_base = end - len(batch.writes) if header is None else 0  # a leader's writes have their revisions
         is_map_as_planned = Position(first) == batch.position and batch in self._in_doubt  # not advanced, not dropped
-        # Callbacks run in the next turn, after the map has applied the batch.
+        # Callbacks run later, after the map has applied the batch.
         self._in_doubt.batch_written(batch, revision_base)
         if header is not None:
             self._builder.committed_offset = Offset(end - 1)
@@ -152,11 +159,13 @@ class InFlightBatch:
         """Note that no batch is in flight any more."""
         if self._announced_end is not None and self._announced_end != self._state.position:
             self._own_batches.withdraw()
-        ended, self.ended = self.ended, None
-        assert ended is not None, "`begin` comes first"
+        assert self._is_sent, "`begin` comes first"
+        self._is_sent = False
         self._queue.outage = None
         self._announced_end = None
-        ended.set_result(None)
+        if self._ended is not None:
+            self._ended.set_result(None)
+            self._ended = None
 
 
 def _has_unusable_record(batch: SentBatch) -> bool:
