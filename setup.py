@@ -36,6 +36,7 @@ COMPILED = (
     "aio/completion",
     "aio/deadlines",
     "aio/long_work",
+    "aio/same_turn",
     "aio/tls_transport",
     "aio/turns",
     #
@@ -155,6 +156,10 @@ COMPILED = (
     #
     "log/kafka/encode",
     "log/kafka/read/decode",
+    "log/kafka/read/fetch_codec",
+    "log/kafka/read/fetch_size",
+    "log/kafka/read/fetch_stall",
+    "log/kafka/read/read_outage",
     "log/kafka/read/split",
     #
     "peers/client_connection",

@@ -9,7 +9,7 @@ from aiokafka.protocol.fetch import FetchResponse_v11
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.log.kafka.read.fetch_requests import parse_fetched
+from sharedlogkv_replica.log.kafka.read.fetch_codec import parse_fetched
 from tests.support import virtual_time
 from tests.support.log.fetched_cluster import FetchedCluster
 from tests.support.log.record_batches import build_stored, decode_all, seal

@@ -37,6 +37,7 @@ from sharedlogkv_replica.log.continuity import Continuity
 from sharedlogkv_replica.log.counters import FAILURES, LogCounters, outcome_of
 from sharedlogkv_replica.log.fenced_writer import FencedWriter
 from sharedlogkv_replica.log.own_batches import OwnBatches
+from sharedlogkv_replica.log.standby_pace import StandbyPace
 from sharedlogkv_replica.log.throttle import Throttle
 
 BATCH_OVERHEAD_BYTES: Final = 61
@@ -111,12 +112,14 @@ class SharedLog(ABC):
         counters: counters of this handle.
         throttle: the pause that a quota demands. `append` does not wait for it, so the caller must hold back writes.
         own_batches: the batches that a leader applies by itself. `read` may yield them a little later.
+        standby_pace: tells when `read` may yield any records a little later.
     """
 
     def __init__(self, name: str, *, expected_id: str | None, query_timeout_seconds: float | None) -> None:
         self.counters = LogCounters()
         self.throttle = Throttle()
         self.own_batches = OwnBatches()
+        self.standby_pace = StandbyPace()
         self._continuity = Continuity(name, expected_id=expected_id)
         self._query_timeout_seconds = query_timeout_seconds
         self._closed = False

@@ -13,7 +13,8 @@ batches. The announcement is withdrawn, and the reader wakes, as soon as the log
 | a batch without a claim is appended, such as a barrier | `SharedLog.append` |
 | the log's end is beyond the announced batches | `SharedLog.end` |
 
-No rule of the replica depends on these signs. Without one, a record is read `REST_SECONDS` later at most.
+No rule of the replica depends on these signs. Without one, a rest ends once no batch was announced in a period of
+`REST_SECONDS`. While batches follow each other, their offsets show that the log has no other record.
 """
 
 import asyncio
@@ -22,6 +23,8 @@ from typing import Final
 from sharedlogkv_replica.core.records import START, Position
 
 REST_SECONDS: Final = 0.05
+REST_PERIODS: Final = 5
+"""The longest rest. Only the reader tells the map the time of the log."""
 
 UNREAD_LIMIT_RECORDS: Final = 1_000
 """The reader does not rest while it has at least this many records to read. After a foreign record, writes wait until
@@ -54,12 +57,22 @@ class OwnBatches:
             self._wake.set()
 
     async def rest(self, position: Position) -> None:
-        """Hold the reader at `position` for up to `REST_SECONDS`, if it has nothing else to read than own batches."""
+        """Hold the reader at `position` for a while, if it has nothing else to read than own batches."""
         if self.end == START or not 0 <= self.end - position < UNREAD_LIMIT_RECORDS:
             return
         self._wake.clear()
         self._rest_position = position
-        timer = asyncio.get_running_loop().call_later(REST_SECONDS, self._wake.set)
+        loop = asyncio.get_running_loop()
+        timer: asyncio.Handle
+
+        def end_period(number: int, former_end: Position) -> None:
+            nonlocal timer
+            if self.end == former_end or number == REST_PERIODS:
+                self._wake.set()
+            else:
+                timer = loop.call_later(REST_SECONDS, end_period, number + 1, self.end)
+
+        timer = loop.call_later(REST_SECONDS, end_period, 1, self.end)
         try:
             await self._wake.wait()
         finally:

@@ -7,12 +7,12 @@ from sharedlogkv.kafka.cluster.handshake import connect
 from sharedlogkv.kafka.cluster.partition import Partition
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.log.kafka.log import parse_location
+from sharedlogkv_replica.log.kafka.read.fetch_codec import Fetch
 from sharedlogkv_replica.log.kafka.read.fetch_requests import (
     EPOCH_END_KEY,
     FETCH_KEY,
     FETCH_VERSIONS,
     BrokerError,
-    Fetch,
     find_epoch_end,
     send_fetch,
 )

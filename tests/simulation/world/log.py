@@ -201,7 +201,7 @@ class RemoteLog(FaultyLog):
                     yield part
                 start = batch.position
                 if self.own_batches.end >= start:
-                    await asyncio.sleep(REST_SECONDS)
+                    await asyncio.gather(asyncio.sleep(REST_SECONDS), self.own_batches.rest(start))
 
     async def scan(self, start: Position = START) -> AsyncGenerator[Batch, None]:
         """See `SharedLog.scan`."""

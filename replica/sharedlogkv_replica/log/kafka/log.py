@@ -64,6 +64,7 @@ from sharedlogkv_replica.log.kafka.topic_settings import (
 )
 from sharedlogkv_replica.log.kafka.writer import UnfencedWriter
 from sharedlogkv_replica.log.own_batches import OwnBatches
+from sharedlogkv_replica.log.standby_pace import StandbyPace
 
 logger = logging.getLogger(__name__)
 
@@ -294,7 +295,7 @@ class KafkaLog(SharedLog):
 
     def read(self, start: Position) -> AsyncGenerator[Batch, None]:
         """See `SharedLog.read`."""
-        reader = self._create_reader(start, self.counters, self.own_batches)
+        reader = self._create_reader(start, self.counters, self.own_batches, self.standby_pace)
         if self._reader is not None:
             reader.continue_after(self._reader)
         self._reader = reader
@@ -304,7 +305,9 @@ class KafkaLog(SharedLog):
         """See `SharedLog.scan`."""
         return self._create_reader(start, LogCounters(), OwnBatches()).batches()
 
-    def _create_reader(self, start: Position, counters: LogCounters, own_batches: OwnBatches) -> KafkaReader:
+    def _create_reader(
+        self, start: Position, counters: LogCounters, own_batches: OwnBatches, standby_pace: StandbyPace
+    ) -> KafkaReader:
         reader = KafkaReader(
             self._partition,
             start=start,
@@ -312,6 +315,7 @@ class KafkaLog(SharedLog):
             zone=self._zone,
             known_end=lambda: max(self._last_end, self._continuity.acknowledged_end),
             own_batches=own_batches,
+            standby_pace=standby_pace,
         )
         self._readers.add(reader)
         if self._closed:

@@ -4,7 +4,6 @@ Each call makes one attempt, so the caller decides on retries and deadlines. A w
 another broker leads (`sharedlogkv.kafka.cluster.partition`).
 """
 
-import asyncio
 from collections.abc import Callable
 from typing import Final
 
@@ -13,7 +12,7 @@ from sharedlogkv.kafka.cluster.connection import BrokerConnection
 from sharedlogkv.kafka.cluster.link import Link
 from sharedlogkv.kafka.cluster.partition import SLOW_ANSWER_SECONDS, SLOW_CONNECT_SECONDS, Partition
 from sharedlogkv.kafka.cluster.produce import Produced
-from sharedlogkv_replica.aio.alarm import Alarm
+from sharedlogkv_replica.log.kafka.leader_watch import LeaderWatch
 
 SHORT_PAUSE_SECONDS: Final = 0.1
 """A connection is given up if a quota pauses it for longer, and a new one opens sooner. A new one is not paused."""
@@ -40,8 +39,7 @@ class PartitionLeader:
         self._on_answer = on_answer
         self._link: Link | None = None
         self._checked: BrokerConnection | None = None
-        self._slow_answer = Alarm(self._watch_leader)  # cheaper for each batch than `Partition.while_led_by`
-        self._watch: asyncio.Task[None] | None = None  # runs while an answer is slow
+        self._watch = LeaderWatch(partition)
 
     @property
     def alive(self) -> bool:
@@ -61,10 +59,8 @@ class PartitionLeader:
             TopicError: the broker does not know the topic, or we lack the rights.
             LogRefused: the broker is unsuitable.
         """
-        link = self._link_to((await self.partition.find_leader()).address)
-        if link.alive:
-            connection = await link.connection()
-        else:
+        link = self._link_to((self.partition.leader or await self.partition.find_leader()).address)
+        if (connection := link.take_open()) is None:
             async with self.partition.while_led_by(link.address, after_seconds=SLOW_CONNECT_SECONDS):
                 connection = await link.connection()
         if connection is not self._checked:
@@ -86,11 +82,11 @@ class PartitionLeader:
 
     async def produce(self, connection: BrokerConnection, batch: bytes) -> Produced:
         """Send a batch on the result of `connection`. Raise `ConnectionError` as soon as another broker leads."""
-        self._slow_answer.set(asyncio.get_running_loop().time() + SLOW_ANSWER_SECONDS)
+        self._watch.begin(connection, after_seconds=SLOW_ANSWER_SECONDS)
         try:
             produced = await connection.produce(self.partition.topic, batch)
         finally:
-            self._end_watch()
+            self._watch.end()
         if produced.pause_seconds > SHORT_PAUSE_SECONDS and produced.pause_seconds > self._measure_opening():
             connection.retire()
         self._on_answer(produced)
@@ -104,8 +100,7 @@ class PartitionLeader:
 
     def close(self) -> None:
         """Close the connection for good."""
-        self._end_watch()
-        self._slow_answer.stop()
+        self._watch.close()
         if self._link is not None:
             self._link.close()
 
@@ -120,17 +115,3 @@ class PartitionLeader:
     def _measure_opening(self) -> float:
         attempt = self._link.opened_by if self._link else None
         return sum(attempt.seconds.values()) if attempt else 0.0
-
-    def _watch_leader(self) -> None:
-        async def drop_when_replaced(link: Link) -> None:
-            await self.partition.wait_for_other_leader(link.address)
-            link.drop()
-
-        assert self._link is not None, "a batch is in flight"
-        self._watch = asyncio.create_task(drop_when_replaced(self._link), name="leader-watch")
-
-    def _end_watch(self) -> None:
-        self._slow_answer.clear()
-        if self._watch is not None:
-            self._watch.cancel()
-            self._watch = None

@@ -116,6 +116,7 @@ class Follower:
     """Keeps the map up to date with the log.
 
     Attributes:
+        standby_pace: lets the reader rest while the replica has no clients.
         state: the map, and everything else that the applied records determine.
         start: where the map has come from, or how far it is.
         starts: number of runs that could open the log, except those after an unusable snapshot.
@@ -170,6 +171,8 @@ class Follower:
         self._on_open = on_open
         self._pinned_id: str | None = None
         self._identified_at = -math.inf
+        self.standby_pace = log.standby_pace
+        self.standby_pace.is_watched, state.load.on_client_work = state.is_watched, self.standby_pace.wake
         self.state = state
         self.start = start
         self.starts = 0

@@ -105,6 +105,7 @@ class LeaderMode:
         """
         self.committer = committer
         self._state = follower.state
+        self._standby_pace = follower.standby_pace
         self.address = settings.address
         self._zone = settings.zone
         self._barrier_committer = barrier_committer
@@ -193,6 +194,7 @@ class LeaderMode:
 
     def note_notice(self, notice: HandoverNotice) -> None:
         """Process a notice of the leader."""
+        self._standby_pace.wake()
         self.election_driver.note_notice(notice)
         if self._next_leader is not None and notice.term == self.view.term and notice.address not in ("", self.address):
             self._next_leader.expect(notice.address)

@@ -47,12 +47,14 @@ class LoadMeter:
     Attributes:
         applied_bytes: size of the keys and values applied, estimated from one record of each batch.
         measure_clients: returns the figures about clients; set by the server.
+        on_client_work: called when the account changes to `READS` or `WRITES`.
     """
 
     def __init__(self, meter: Meter) -> None:
         self._meter = meter
         self.applied_bytes = 0
         self.measure_clients: Callable[[], ClientLoad] = ClientLoad
+        self.on_client_work: Callable[[], None] = lambda: None
         self._started = clock.monotonic()
         self._account = BACKGROUND
         self._account_seconds = [0.0] * 4
@@ -65,6 +67,8 @@ class LoadMeter:
         if account != self._account:
             self._book()
             self._account = account
+            if account in (READS, WRITES):
+                self.on_client_work()
 
     def _book(self) -> None:
         thread_seconds = self._meter.read_thread_seconds()

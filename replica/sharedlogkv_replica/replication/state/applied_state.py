@@ -222,6 +222,10 @@ class AppliedState:
         """True if there is a map, and it takes the log's new records."""
         return self.has_map and self.evidence.detachment is None
 
+    def is_watched(self) -> bool:
+        """Return whether a start, a watch or a read waits for the next records."""
+        return not self.has_map or len(self.recorder.watches) > 0 or any(len(each) > 0 for each in self._all_waiters)
+
     def require_attached(self) -> None:
         """Raise `LogUnavailable` if the map is detached. Then no offset of the log says anything about it."""
         if self.evidence.detachment is not None:

@@ -85,11 +85,15 @@ class Link:
         Raises:
             ConnectionError: an attempt to connect has failed, or the link is closed.
         """
-        self._used_at = self._loop.time()
-        if self._connection is None or not self._connection.alive:
+        if self.take_open() is None:
             await self._replace_connection()
         assert self._connection is not None
         return self._connection
+
+    def take_open(self) -> BrokerConnection | None:
+        """Return the result of `connection` if it needs no wait; otherwise None."""
+        self._used_at, connection = self._loop.time(), self._connection
+        return connection if connection is not None and connection.alive else None
 
     def drop(self) -> None:
         """Close all connections at once. The next request opens another."""

@@ -13,6 +13,7 @@ from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location
 from sharedlogkv_replica.log.kafka.read.fetch_source import FALLEN_EPOCH_SECONDS
 from sharedlogkv_replica.log.kafka.security import KafkaSecurity
 from sharedlogkv_replica.log.own_batches import OwnBatches
+from sharedlogkv_replica.log.standby_pace import REST_SECONDS, SERIES_FETCHES, StandbyPace
 from tests.support.log.fetched_cluster import NEAR_ID, FetchedCluster
 from tests.support.log.record_batches import seal
 from tests.support.virtual_time import in_virtual_time
@@ -80,11 +81,57 @@ async def test_a_leader_fetches_its_own_batches_together_and_a_foreign_one_at_on
             own.announce(end)
             cluster.append()
             await sleep(0.002)
-        assert cluster.brokers[0].fetches <= 5
+        assert cluster.brokers[0].fetches <= 2
         cluster.append()
         own.withdraw()
         await sleep(0.003)
     assert reading.offsets == list(range(101))
+
+
+@pytest.mark.parametrize(("batches", "most_unread"), [(10, 0), (400, 130)], ids=["the writes end", "they go on"])
+@in_virtual_time
+async def test_a_leader_s_rest_ends_without_a_sign(batches, most_unread):
+    cluster, own = FetchedCluster(), OwnBatches()
+    async with cluster.read(own_batches=own) as reading:
+        for end in range(1, batches + 1):
+            own.announce(end)
+            cluster.append()
+            await sleep(0.002)
+        await sleep(0 if most_unread else 0.1)
+        assert batches - reading.position <= most_unread
+
+
+async def count_unread(cluster, reading, *, batches, seconds=0.004):
+    """Append batches at intervals. Return the most that were unread at the end of an interval."""
+    unread = []
+    for _ in range(batches):
+        cluster.append()
+        await sleep(seconds)
+        unread.append(len(cluster.stored) - reading.position)
+    return max(unread)
+
+
+@in_virtual_time
+async def test_a_standby_rests_in_a_long_series_until_a_client_comes():
+    cluster, pace = FetchedCluster(), StandbyPace()
+    pace.is_watched = lambda: False
+    async with cluster.read(standby_pace=pace) as reading:
+        await sleep(1)
+        assert await count_unread(cluster, reading, batches=SERIES_FETCHES) == 0
+        assert 0 < await count_unread(cluster, reading, batches=50) <= REST_SECONDS / 0.004
+        pace.wake()
+        assert await count_unread(cluster, reading, batches=50) == 0
+
+
+@pytest.mark.parametrize(("is_watched", "seconds"), [(True, 0.004), (False, 0.03)], ids=["watched", "rare batches"])
+@in_virtual_time
+async def test_other_followers_never_rest(is_watched, seconds):
+    cluster, pace = FetchedCluster(), StandbyPace()
+    pace.is_watched = lambda: is_watched
+    async with cluster.read(standby_pace=pace) as reading:
+        await sleep(1)
+        await count_unread(cluster, reading, batches=2 * SERIES_FETCHES, seconds=seconds)
+        assert await count_unread(cluster, reading, batches=10) == 0
 
 
 @in_virtual_time

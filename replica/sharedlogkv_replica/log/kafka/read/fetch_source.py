@@ -12,7 +12,7 @@
 
 import asyncio
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import AbstractAsyncContextManager, suppress
 from typing import Final, NamedTuple
 
 from confluent_kafka import KafkaError
@@ -21,7 +21,6 @@ from sharedlogkv.inputs.files import UnusableFile
 from sharedlogkv.kafka.admin.errors import RequestFailed
 from sharedlogkv.kafka.admin.progress import is_rejection
 from sharedlogkv.kafka.admin.queries import Boundary, read_offset
-from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv.kafka.cluster.connection import BrokerConnection, RequestUnsupported
 from sharedlogkv.kafka.cluster.link import Link
 from sharedlogkv.kafka.cluster.metadata import NO_EPOCH, NO_TOPIC_ID
@@ -31,16 +30,17 @@ from sharedlogkv.kafka.cluster.partition import (
     Leader,
     Partition,
     TopicError,
-    unless_replaced,
 )
 from sharedlogkv.kafka.cluster.retry_pause import RetryPause
 from sharedlogkv.network.steps import StepFailed
 from sharedlogkv_replica.errors import LogRefused, LogTruncated, LogUnavailable
 from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.kafka.errors import DENIED, LEADER_MOVED, missing_acl
+from sharedlogkv_replica.log.kafka.leader_watch import LeaderWatch
 from sharedlogkv_replica.log.kafka.read import fetch_requests
-from sharedlogkv_replica.log.kafka.read.fetch_requests import NO_BROKER, BrokerError, Fetch, Fetched
-from sharedlogkv_replica.log.kafka.read.fetch_stall import watch_for_stall
+from sharedlogkv_replica.log.kafka.read.fetch_codec import NO_BROKER, Fetch, Fetched
+from sharedlogkv_replica.log.kafka.read.fetch_requests import BrokerError
+from sharedlogkv_replica.log.kafka.read.fetch_stall import StallWatch
 from sharedlogkv_replica.log.kafka.read.nearest_broker import NearestBroker
 from sharedlogkv_replica.log.kafka.read.read_outage import ReadOutage
 
@@ -90,6 +90,9 @@ class FetchSource:
         self._known_end = known_end
         self._nearest = NearestBroker(partition, counters=counters, zone=zone, known_end=known_end)
         self._outage = ReadOutage(partition.topic, counters, self._describe_wait)
+        self._leader_watch = LeaderWatch(partition)
+        self._stall_watch = StallWatch(lambda: known_end() > self._end_when_asked)
+        self._end_when_asked = 0
         self._pause = RetryPause()
         self._link: Link | None = None
         self._checked: Leader | None = None  # the last leader that had `last_batch`
@@ -138,6 +141,8 @@ class FetchSource:
         """End all work."""
         self._nearest.close()
         self._outage.close()
+        self._leader_watch.close()
+        self._stall_watch.close()
         if self._link is not None:
             self._link.close()
         if self._lookup is not None:
@@ -150,46 +155,49 @@ class FetchSource:
         self.asked_at = self._loop.time()
         if leader != self._checked:
             self._nearest.close()
-        elif fetched := await self._nearest.fetch(fetch, leader.epoch):
+            connection = await self._connect(leader)
+            async with self._while_leading(connection):
+                await self._check_last_batch(connection, leader)
+            self._checked = leader
+        elif self._nearest.is_chosen and (fetched := await self._nearest.fetch(fetch, leader.epoch)):
             return fetched
         return await self._fetch_from_leader(await self._connect(leader), leader, fetch)
 
-    async def _fetch_from_leader(self, link: Link, leader: Leader, fetch: Fetch) -> Fetched:
-        connection, slow_seconds = await link.connection(), link.latency.scale(SLOW_ANSWER_SECONDS)
-
-        async def wait_for_other_leader(former: Address) -> None:
-            # A download is no silence. The channel has no event for single bytes, so this polls.
-            while (seconds := connection.channel.heard_at + slow_seconds - self._loop.time()) > 0.001:  # noqa: ASYNC110
-                await asyncio.sleep(seconds)
-            await self._partition.wait_for_other_leader(former)
-
-        async with unless_replaced(leader.address, wait_for_other_leader, after_seconds=slow_seconds):
-            if leader != self._checked:
-                await self._check_last_batch(connection, leader)
-                self._checked, connection = leader, await link.connection()
-            zone, known_end = self._nearest.wanted_zone, max(fetch.position, self._known_end())
-            self.asked_at = self._loop.time()
-            with watch_for_stall(connection, fetch, lambda: self._known_end() > known_end):
-                fetched = await fetch_requests.send_fetch(connection, self._topic, fetch, epoch=leader.epoch, zone=zone)
-            if fetched.error_code == KafkaError.OFFSET_OUT_OF_RANGE:
-                await self._check_range(await link.connection(), leader, fetch.position)
+    async def _fetch_from_leader(self, connection: BrokerConnection, leader: Leader, fetch: Fetch) -> Fetched:
+        zone = self._nearest.wanted_zone
+        self.asked_at, self._end_when_asked = self._loop.time(), max(fetch.position, self._known_end())
+        self._leader_watch.begin(connection, after_seconds=connection.channel.latency.scale(SLOW_ANSWER_SECONDS))
+        self._stall_watch.begin(connection, fetch)
+        try:
+            fetched = await fetch_requests.send_fetch(connection, self._topic, fetch, epoch=leader.epoch, zone=zone)
+        finally:
+            self._leader_watch.end()
+            self._stall_watch.end()
+        if fetched.error_code == KafkaError.OFFSET_OUT_OF_RANGE:
+            connection = await self._connect(leader)
+            async with self._while_leading(connection):
+                await self._check_range(connection, leader, fetch.position)
         if fetched.error_code not in (0, KafkaError.INVALID_MSG):
             raise BrokerError(connection, fetched.error_code)
         if fetched.nearest_id != NO_BROKER:
             self._nearest.choose(fetched.nearest_id)
         return fetched
 
-    async def _connect(self, leader: Leader) -> Link:
+    def _while_leading(self, connection: BrokerConnection) -> AbstractAsyncContextManager[None]:
+        seconds = connection.channel.latency.scale(SLOW_ANSWER_SECONDS)
+        return self._partition.while_led_by(connection.address, after_seconds=seconds)
+
+    async def _connect(self, leader: Leader) -> BrokerConnection:
         if self._link is None or self._link.address != leader.address:
             if self._link is not None:
                 self._link.close()
             self._link = self._partition.brokers.create_link(leader.address)
-        if not self._link.alive:
+        if (connection := self._link.take_open()) is None:
             self._outage.note_wait()
             async with self._partition.while_led_by(leader.address, after_seconds=SLOW_CONNECT_SECONDS):
-                await self._link.connection()
+                connection = await self._link.connection()
         self._outage.note_connection()
-        return self._link
+        return connection
 
     async def _check_last_batch(self, connection: BrokerConnection, leader: Leader) -> None:
         """Raise `LogTruncated` if the leader has lost `last_batch`. A broker without leader epochs can't tell."""

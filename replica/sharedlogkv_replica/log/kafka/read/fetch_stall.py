@@ -2,12 +2,12 @@
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from typing import Final
+from collections.abc import Callable
+from typing import Final, final
 
 from sharedlogkv.kafka.cluster.connection import BrokerConnection
-from sharedlogkv_replica.log.kafka.read.fetch_requests import Fetch
+from sharedlogkv_replica.aio.alarm import Alarm
+from sharedlogkv_replica.log.kafka.read.fetch_codec import Fetch
 
 logger = logging.getLogger(__name__)
 
@@ -24,25 +24,41 @@ def abort_stalled(connection: BrokerConnection, fetch: Fetch, reason: str) -> No
     connection.channel.abort(reason)
 
 
-@contextmanager
-def watch_for_stall(connection: BrokerConnection, fetch: Fetch, is_overdue: Callable[[], bool]) -> Iterator[None]:
-    """Close the connection if no byte arrives while the answer `is_overdue`. The next connection gets more time."""
-    loop, channel = asyncio.get_running_loop(), connection.channel
-    seconds = channel.latency.scale(STALL_SECONDS)
-    timer: asyncio.Handle
+@final
+class StallWatch:
+    """Closes a connection if no byte arrives while the answer `is_overdue`. The next connection gets more time."""
 
-    def check(heard_at: float, silent_checks: int) -> None:
-        nonlocal timer
-        is_silent = heard_at == channel.heard_at and loop.time() > channel.paused_until
-        silent_checks = silent_checks + 1 if is_silent and is_overdue() else 0
-        if silent_checks < _CHECKS:
-            timer = loop.call_later(seconds / _CHECKS, check, channel.heard_at, silent_checks)
+    def __init__(self, is_overdue: Callable[[], bool]) -> None:
+        self._is_overdue = is_overdue
+        self._alarm = Alarm(self._check)
+        self._watched: tuple[BrokerConnection, Fetch] | None = None
+        self._stall_seconds = self._heard_at = 0.0
+        self._silent_checks = 0
+
+    def begin(self, connection: BrokerConnection, fetch: Fetch) -> None:
+        """Watch a fetch that is sent now."""
+        channel = connection.channel
+        self._watched, self._stall_seconds = (connection, fetch), channel.latency.scale(STALL_SECONDS)
+        self._heard_at, self._silent_checks = channel.heard_at, 0
+        self._alarm.set_after(fetch.wait_seconds + self._stall_seconds / _CHECKS)
+
+    def end(self) -> None:
+        """Note that the fetch has ended."""
+        self._alarm.clear()
+
+    def close(self) -> None:
+        """Stop the timer."""
+        self._alarm.stop()
+
+    def _check(self) -> None:
+        assert self._watched is not None, "`begin` has set the alarm"
+        connection, fetch = self._watched
+        channel = connection.channel
+        is_silent = self._heard_at == channel.heard_at and asyncio.get_running_loop().time() > channel.paused_until
+        self._silent_checks = self._silent_checks + 1 if is_silent and self._is_overdue() else 0
+        self._heard_at = channel.heard_at
+        if self._silent_checks < _CHECKS:
+            self._alarm.set_after(self._stall_seconds / _CHECKS)
         else:
-            channel.latency.note_timeout(seconds)
+            channel.latency.note_timeout(self._stall_seconds)
             abort_stalled(connection, fetch, f"no answer from {connection} in time")
-
-    timer = loop.call_later(fetch.wait_seconds + seconds / _CHECKS, check, channel.heard_at, 0)
-    try:
-        yield
-    finally:
-        timer.cancel()

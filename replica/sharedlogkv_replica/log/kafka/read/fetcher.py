@@ -8,11 +8,13 @@ from typing import Final, NamedTuple
 from sharedlogkv_replica.core.records import START, Position
 from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.kafka.errors import name_of_error
-from sharedlogkv_replica.log.kafka.read.fetch_requests import ANSWER_LIMIT_BYTES, Fetch, Fetched
+from sharedlogkv_replica.log.kafka.read.fetch_codec import Fetch, Fetched
+from sharedlogkv_replica.log.kafka.read.fetch_requests import ANSWER_LIMIT_BYTES
 from sharedlogkv_replica.log.kafka.read.fetch_size import NEAR_FETCH_BYTES, choose_size
 from sharedlogkv_replica.log.kafka.read.fetch_source import FetchSource, RecordsDeleted
 from sharedlogkv_replica.log.kafka.read.split import Split
 from sharedlogkv_replica.log.own_batches import OwnBatches
+from sharedlogkv_replica.log.standby_pace import StandbyPace
 
 FETCH_WAIT_SECONDS: Final = 0.5
 """Time after which a broker answers a fetch without records. It delays no record."""
@@ -49,6 +51,7 @@ class Fetcher:
         *,
         counters: LogCounters,
         own_batches: OwnBatches,
+        standby_pace: StandbyPace,
         is_awaited: Callable[[], bool],
     ) -> None:
         self._loop = asyncio.get_running_loop()
@@ -56,6 +59,7 @@ class Fetcher:
         self._position: int = start
         self._counters = counters
         self._own_batches = own_batches
+        self._standby_pace = standby_pace
         self._is_awaited = is_awaited
         self._size_bytes = NEAR_FETCH_BYTES
         self._paused_until = -math.inf
@@ -63,10 +67,17 @@ class Fetcher:
         self._next_offset = -1  # of the next batch, as the last fetch has shown it
         self._is_after_skip = False
 
+    @property
+    def is_at_end(self) -> bool:
+        """True if the last fetch has brought all records that the broker had."""
+        return self._is_at_end
+
     async def advance(self) -> Split | Skip:
         """Return the next part of the log. Raises the errors of `SharedLog.read`."""
-        if self._is_at_end:
+        if self._is_at_end and self._own_batches.end != START:
             await self._own_batches.rest(Position(self._position))
+        elif self._is_at_end and self._standby_pace.note_fetched(self._loop.time()):
+            await self._standby_pace.rest()
         start, attempts, damaged_since = self._position, 0, math.inf
         while True:
             split = await self._fetch_confirmed()

@@ -16,8 +16,9 @@ from typing import Final
 from sharedlogkv.kafka.cluster.link import Link
 from sharedlogkv.kafka.cluster.partition import Partition
 from sharedlogkv_replica.log.counters import LogCounters
-from sharedlogkv_replica.log.kafka.read.fetch_requests import BrokerError, Fetch, Fetched, send_fetch
-from sharedlogkv_replica.log.kafka.read.fetch_stall import STALL_SECONDS, abort_stalled, watch_for_stall
+from sharedlogkv_replica.log.kafka.read.fetch_codec import Fetch, Fetched
+from sharedlogkv_replica.log.kafka.read.fetch_requests import BrokerError, send_fetch
+from sharedlogkv_replica.log.kafka.read.fetch_stall import STALL_SECONDS, StallWatch, abort_stalled
 
 logger = logging.getLogger(__name__)
 
@@ -36,12 +37,18 @@ class NearestBroker:
         self._counters = counters
         self._zone = zone
         self._known_end = known_end
+        self._stall_watch = StallWatch(lambda: True)
         self._broker_id = -1
         self._link: Link | None = None
         self._opening: asyncio.Task[None] | None = None
         self._behind_since = math.inf
         self._absent_until = -math.inf
         self._absence_seconds = FIRST_ABSENCE_SECONDS
+
+    @property
+    def is_chosen(self) -> bool:
+        """False if `fetch` would certainly return None."""
+        return self._link is not None
 
     @property
     def wanted_zone(self) -> str | None:
@@ -89,6 +96,7 @@ class NearestBroker:
 
     def close(self) -> None:
         """Close the connection. The leader may name a broker again."""
+        self._stall_watch.close()
         if self._opening is not None:
             self._opening.cancel()
         if self._link is not None:
@@ -107,8 +115,11 @@ class NearestBroker:
     async def _fetch(self, link: Link, fetch: Fetch, epoch: int) -> Fetched:
         connection = await link.connection()
         began, known_end = self._loop.time(), self._known_end()
-        with watch_for_stall(connection, fetch, lambda: True):
+        self._stall_watch.begin(connection, fetch)
+        try:
             fetched = await send_fetch(connection, self._partition.topic, fetch, epoch=epoch, zone=self._zone)
+        finally:
+            self._stall_watch.end()
         if fetched.error_code:
             raise BrokerError(connection, fetched.error_code)
         is_behind = not fetched.data and (0 <= fetched.end < known_end or fetch.position < fetched.stable_end)

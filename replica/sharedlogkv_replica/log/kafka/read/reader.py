@@ -1,11 +1,18 @@
-"""Yields the records of a partition in small batches, while a task fetches the next part of the log."""
+"""Yields the records of a partition in small batches.
+
+With a backlog or a heavy flow of records, a task fetches the next part while the caller applies the last one. Otherwise
+the caller's own task fetches, when it asks for the next batch. That saves two turns of the event loop, and clients get
+their events before the next fetch is sent.
+"""
 
 import asyncio
 import logging
+import math
 from collections.abc import AsyncGenerator, Callable
 from typing import Final
 
 from sharedlogkv.kafka.cluster.partition import Partition
+from sharedlogkv_replica.aio.alarm import ReusableTimeout
 from sharedlogkv_replica.core.records import START, Batch, Position
 from sharedlogkv_replica.errors import LogUnavailable, ReplicaError
 from sharedlogkv_replica.log.counters import LogCounters
@@ -14,12 +21,16 @@ from sharedlogkv_replica.log.kafka.read.fetch_source import FetchSource, LastBat
 from sharedlogkv_replica.log.kafka.read.fetcher import Fetcher, Skip
 from sharedlogkv_replica.log.kafka.read.split import Split
 from sharedlogkv_replica.log.own_batches import OwnBatches
+from sharedlogkv_replica.log.standby_pace import StandbyPace
 
 logger = logging.getLogger(__name__)
 
 BATCH_RECORDS: Final = 500
 REPLAY_BATCH_RECORDS: Final = 2000
 """Most records in a batch during a replay, when the replica serves no client."""
+
+HEAVY_FLOW_BYTES: Final = 16 << 10
+"""A fetch of this size takes longer to apply than a task takes to start."""
 
 TURN_BATCHES: Final = 8
 """Most batches in one turn of the event loop, if the caller never waits."""
@@ -35,6 +46,7 @@ class KafkaReader:
         zone: `broker.rack` of the brokers to prefer; empty to read from the partition's leader.
         known_end: returns a position that the log is known to have reached.
         own_batches: the batches that need not be read at once. By default there are none.
+        standby_pace: tells when no batch need be read at once. By default that is never.
 
     Attributes:
         is_first_record_stamped: True if the broker has set the time of the first record.
@@ -49,6 +61,7 @@ class KafkaReader:
         zone: str = "",
         known_end: Callable[[], Position] = lambda: START,
         own_batches: OwnBatches | None = None,
+        standby_pace: StandbyPace | None = None,
     ) -> None:
         self.is_first_record_stamped: bool | None = None
         self._topic = partition.topic
@@ -61,10 +74,11 @@ class KafkaReader:
             start,
             counters=counters,
             own_batches=own_batches or OwnBatches(),
+            standby_pace=standby_pace or StandbyPace(),
             is_awaited=lambda: self._decoder is None,
         )
-        self._fetching: asyncio.Task[None] | None = None
-        self._fetched: asyncio.Queue[Split | Skip | None] = asyncio.Queue()  # None follows the last part
+        self._ahead: asyncio.Task[Split | Skip] | None = None  # fetches the next part
+        self._wait = ReusableTimeout()  # for the next part; only `stop` ends it
         self._decoder: Decoder | None = None
         self._turn_batches = 0
         self._is_stopped = False
@@ -77,8 +91,6 @@ class KafkaReader:
             LogRefused: the topic is gone, or we lack the rights.
             LogUnavailable: reading has failed for another reason than an outage. A new reader may succeed.
         """
-        fetching = self._fetching = asyncio.create_task(self._fetch_ahead(), name=f"read {self._topic}")
-        fetching.add_done_callback(lambda _: self._fetched.put_nowait(None))
         try:
             while not self._is_stopped and (batch := await self._take_batch()) is not None:
                 assert batch.position >= self._position, "positions never fall"
@@ -87,8 +99,6 @@ class KafkaReader:
                     self._counters.read_batches += 1
                     self._counters.read_records += len(batch.records)
                     yield batch
-            if not self._is_stopped:
-                fetching.result()
         except ReplicaError:
             raise
         except Exception as error:  # a bug or a lack of memory; the replica keeps serving its map
@@ -96,8 +106,9 @@ class KafkaReader:
             raise LogUnavailable(f"reading the log failed: {error!r}") from error
         finally:
             self.stop()
-            self._decoder, self._fetched = None, asyncio.Queue()  # frees their data
-            await asyncio.gather(fetching, return_exceptions=True)
+            ahead, self._ahead, self._decoder = self._ahead, None, None  # frees their data
+            if ahead is not None:
+                await asyncio.gather(ahead, return_exceptions=True)
 
     def continue_after(self, earlier: "KafkaReader") -> None:
         """Take the leader epoch of a reader that has read at least up to this reader's start. Call it before `batches`.
@@ -111,24 +122,31 @@ class KafkaReader:
     def stop(self) -> None:
         """End the reading soon, without an error."""
         self._is_stopped = True
-        if self._fetching is not None:
-            self._fetching.cancel()
+        self._wait.expire()
+        if self._ahead is not None:
+            self._ahead.cancel()
+        self._source.close()
 
-    async def _fetch_ahead(self) -> None:
+    async def _take_part(self) -> Split | Skip | None:
+        """Return the next part of the log; None after `stop`."""
+        ahead, self._ahead = self._ahead, None
+        if ahead is None or not ahead.done():
+            self._turn_batches = 0
         try:
-            while True:
-                self._fetched.put_nowait(await self._fetcher.advance())
-                await self._fetched.join()
-        finally:
-            self._source.close()
+            with self._wait.until(math.inf):
+                part = await (ahead or self._fetcher.advance())
+        except TimeoutError:
+            if self._is_stopped:
+                return None
+            raise
+        if isinstance(part, Split) and (len(part.data) >= HEAVY_FLOW_BYTES or not self._fetcher.is_at_end):
+            self._ahead = asyncio.create_task(self._fetcher.advance(), name=f"read {self._topic}")
+        return part
 
     async def _take_batch(self) -> Batch | None:
-        """Return the next batch, which may be at the same position. None means that fetching has ended."""
+        """Return the next batch, which may be at the same position; None after `stop`."""
         if self._decoder is None:
-            if self._fetched.empty():
-                self._turn_batches = 0
-            part = await self._fetched.get()
-            self._fetched.task_done()
+            part = await self._take_part()
             if part is None:
                 return None
             if isinstance(part, Skip):
