@@ -14,7 +14,7 @@ import struct
 import zlib
 from typing import Any, Final, TypeAlias, final
 
-from aiokafka.record.util import calc_crc32c
+import google_crc32c
 
 from sharedlogkv_replica.log.base import BATCH_OVERHEAD_BYTES
 from sharedlogkv_replica.log.kafka.read.unpack import FORMAT_AT, MALFORMED, PREFIX_BYTES, pad, unpack
@@ -28,7 +28,7 @@ Header: TypeAlias = tuple[int, int, int, int, int, int, int]
 
 _unpack_header: Final = struct.Struct(">qiibIhi").unpack_from
 _HEADER_BYTES: Final = 27
-_compute_checksum: Final[Any] = calc_crc32c  # It takes a view, although its type says otherwise.
+_compute_checksum: Final[Any] = google_crc32c.value  # Unlike aiokafka, it uses the processor's instruction.
 _CHECKED_FROM: Final = 21
 _PRODUCER_AT: Final = 43
 _SMALLEST_OLD_BYTES: Final = 26
