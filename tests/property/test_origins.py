@@ -130,7 +130,7 @@ def test_a_key_has_only_its_time_while_the_other_keys_use_all_numbers() -> None:
 def test_the_entry_of_another_map_gets_a_number_of_this_map() -> None:
     origin, receiver = pack_origin(Origin("ada", 7, 0)), EntryCodec()
     fill_table(receiver, free=1)
-    adopted = receiver.adopt(EntryCodec().encode(b"key", b"1", b"value", origin), [], [b"ada"])
+    adopted = receiver.adopt(EntryCodec().encode(b"key", b"1", b"value", origin), 0, [], [b"ada"])
     assert receiver.decode_with_origin(adopted, 0) == (b"1", b"value", origin)
 
 

@@ -53,7 +53,8 @@ def send_during_writes(writer: SnapshotWriter, donor: SteppedState, write) -> It
 def start_from(donor: SteppedState, broker: MemoryBroker, log: VariedLog, write) -> SteppedState:
     """Start a replica while `write` goes on. Check it at the snapshot's position, and after the rest of the log."""
     expected = make_donor(log, donor).describe()
-    new = SteppedState(broker).load(send_during_writes(donor.open_snapshot(), donor, write))
+    writer = donor.open_snapshot(sends_blocks=donor.state.position % 3 > 0)  # else as to an earlier release
+    new = SteppedState(broker).load(send_during_writes(writer, donor, write))
     assert new.describe() == expected
     assert new.state.digest_check.matched_at is None, "no header of a snapshot verifies it"
     log.confirm(donor.state)

@@ -143,6 +143,39 @@ def test_a_loaded_map_behaves_like_a_sorted_dict(seed: int, block_entries: int, 
         write_series(random, actual, model)
 
 
+@given(SEEDS, BLOCK_ENTRIES, st.sampled_from([0, 40]))
+@settings(max_examples=15)
+def test_a_load_of_ascending_keys_behaves_like_a_sorted_dict(seed: int, block_entries: int, delay: int) -> None:
+    random, actual, model = Random(seed), SortedMap(block_entries, GROUP_BLOCKS), Model()
+    loader = BulkLoader(actual, 200)
+    for number in sorted(range(400), key=lambda number: number + delay * (random.random() < 0.03)):
+        key, earlier = b"%04d" % number, b"%04d" % random.randint(0, number)
+        model[key] = (b"1", key, NO_PACKED_ORIGIN)
+        assert loader.put(key, *model[key]) is None
+        if random.random() < 0.3:
+            assert loader.pop(earlier) == model.pop(earlier, None)
+    while loader.move_slice():
+        assert len(loader) == len(model)
+    check_reads(random, actual, model)
+    check_invariants(actual, model, block_entries)
+
+
+@given(st.lists(st.lists(st.integers(0, 30), max_size=5), max_size=4), BLOCK_ENTRIES)
+@settings(max_examples=30)
+def test_blocks_of_any_length_extend_a_map(calls: list[list[int]], block_entries: int) -> None:
+    actual, model = SortedMap(block_entries, GROUP_BLOCKS), Model()
+
+    def encode_next() -> bytes:
+        key = b"%04d" % len(model)
+        model[key] = (b"1", key, NO_PACKED_ORIGIN)
+        return actual.codec.encode(key, *model[key])
+
+    for lengths in calls:
+        actual.extend([blocks.pack([encode_next() for _ in range(length)]) for length in lengths])
+    assert list(actual.scan_with_origins(b"", None)) == list(model.items())
+    check_invariants(actual, model, block_entries)
+
+
 @pytest.mark.parametrize("is_queue", [False, True], ids=["overwrites", "queue"])
 def test_a_load_needs_no_memory_for_replaced_and_deleted_entries(is_queue: bool) -> None:
     loader, live_keys, value = BulkLoader(SortedMap(), RUN_WEIGHT // 8), 300, bytes(100)

@@ -37,7 +37,7 @@ steps, through `ReadOnly`.
 
 import re
 from collections.abc import Iterable
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from sharedlogkv_replica.core.control_records import (
     BATCH_HEADER_KEY,
@@ -59,6 +59,9 @@ from sharedlogkv_replica.core.records import (
     Position,
     Revision,
 )
+
+if TYPE_CHECKING:
+    from mypy_extensions import i64  # see `core/storage/bounds.py`
 
 _DIGITS: Final = 18  # such a number fits 64 bits
 _BLANK: Final = 0x20
@@ -93,9 +96,11 @@ def is_rev(header: bytes) -> bool:
     return _LEASE.fullmatch(header, start) is not None
 
 
-def _skip_digits(rev: bytes, at: int) -> int:
-    """Return the end of the digits from `at` on. Compiled, this is several times faster than `split` or a pattern."""
-    while at < len(rev) and _ZERO <= rev[at] <= _NINE:
+def _skip_digits(rev: bytes, start: int) -> int:
+    """Return the end of the digits from `start` on. Compiled, this is much faster than `split` or a pattern."""
+    at: i64 = start
+    end: i64 = len(rev)
+    while at < end and _ZERO <= rev[at] <= _NINE:
         at += 1
     return at
 

@@ -39,20 +39,20 @@ class FrameSplitter:
             PeerRefused: a frame is larger than the limit. This is known from its length field, before the frame is
                 buffered.
         """
+        view = memoryview(data)
         if self._held:
             self._held += data
             if len(self._held) < self._wanted:
                 return
-            data = bytes(self._held)
-            self._held.clear()
-        view, start, self._wanted = memoryview(data), 0, FRAME_LENGTH.size
-        while len(data) - start >= FRAME_LENGTH.size:
-            (size,) = FRAME_LENGTH.unpack_from(data, start)
+            view, self._held = memoryview(self._held), bytearray()
+        start, length, self._wanted = 0, len(view), FRAME_LENGTH.size
+        while length - start >= FRAME_LENGTH.size:
+            (size,) = FRAME_LENGTH.unpack_from(view, start)
             if size > self.limit_bytes:
                 text = f"a frame of {size} bytes is announced, and {self.limit_bytes} are the limit"
                 raise PeerRefused(PeerFault.OVERSIZE, text)
             end = start + FRAME_LENGTH.size + size
-            if end > len(data):
+            if end > length:
                 self._wanted = FRAME_LENGTH.size + size
                 break
             yield view[start + FRAME_LENGTH.size : end]

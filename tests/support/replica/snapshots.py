@@ -84,12 +84,12 @@ class SteppedState:
         self.state.drop_map(Readiness(False, Reason.REPLAYING, "dropped"), NotReady("dropped"))
         self._begin_run()
 
-    def open_snapshot(self) -> SnapshotWriter:
-        return SnapshotWriter(self.state, self.window)
+    def open_snapshot(self, *, sends_blocks: bool = True) -> SnapshotWriter:
+        return SnapshotWriter(self.state, self.window, sends_blocks=sends_blocks)
 
-    def take_snapshot(self) -> list[bytes]:
+    def take_snapshot(self, *, sends_blocks: bool = True) -> list[bytes]:
         """Return all pieces of a snapshot."""
-        writer = self.open_snapshot()
+        writer = self.open_snapshot(sends_blocks=sends_blocks)
         pieces = list(iter(writer.next_piece, None))
         writer.close()
         return pieces

@@ -23,6 +23,7 @@ from sharedlogkv_replica.core.records import START, Entry, lease_id_of
 from sharedlogkv_replica.core.snapshot import layout
 from sharedlogkv_replica.core.snapshot.layout import Section
 from sharedlogkv_replica.core.snapshot.superseded_records import MAX_TERMS
+from sharedlogkv_replica.core.storage import blocks
 from sharedlogkv_replica.core.storage.entries import EntryCodec
 from sharedlogkv_replica.errors import BadSnapshot
 from sharedlogkv_replica.replication.start.loader import SnapshotLoader
@@ -220,9 +221,20 @@ def replace_keys(*keys, rev=b"2", users=None):
     return in_section(Section.KEYS, lambda _: part)
 
 
-def hide_first_key(part):
-    entries, *rest = msgspec.msgpack.decode(part)
-    return msgspec.msgpack.encode((bytes([entries[0] ^ 1]) + entries[1:], *rest))
+def flip_in_block(*places):
+    def change(part):
+        [block], *rest = msgspec.msgpack.decode(part)
+        return msgspec.msgpack.encode(([bytes(byte ^ (at in places) for at, byte in enumerate(block))], *rest))
+
+    return in_section(Section.KEYS, change)
+
+
+def replace_blocks(*members, large_values=(), users=()):
+    return in_section(Section.KEYS, lambda _: msgspec.msgpack.encode((members, large_values, users)))
+
+
+def build_block(key, value=b""):
+    return blocks.pack([EntryCodec().encode(key, b"2", value, NO_PACKED_ORIGIN)])
 
 
 def replace_records(*entries):
@@ -258,7 +270,14 @@ LOSS = encode_control_record(control.LossReport(1 << 50))
         (replace_keys(b"a", users=[]), "can't be decoded"),
         (replace_keys(b"a", users=[b"ada", b"bob"]), "can't be decoded"),
         (replace_keys(b"a", users=[b"u" * 257]), "can't be decoded"),
-        (in_section(Section.KEYS, hide_first_key), "can't be decoded"),
+        (flip_in_block(1, 7), "can't be decoded"),  # both copies of the first tag
+        *[(flip_in_block(at), "can't be decoded") for at in range(7)],  # the count and the slots
+        (replace_blocks(build_block(b"b"), build_block(b"a")), "out of order"),
+        (replace_blocks(b""), "can't be decoded"),
+        (replace_blocks(build_block(b"a") + build_block(b"b")[4:]), "can't be decoded"),
+        (replace_blocks(build_block(b"a", bytes(600))), "can't be decoded"),
+        (replace_blocks(build_block(b"a"), large_values=[bytes(600)]), "can't be decoded"),
+        (replace_blocks(build_block(b"a"), build_block(b"b"), users=[b"ada"]), "can't be decoded"),
         (replace_records(Entry(b"key", b"")), "invalid"),
         (replace_records(LOSS, encode_control_record(control.LossReport(0))), "invalid"),
         (replace_records(LOSS, Entry(LOSS.key, None)), "invalid"),
@@ -295,10 +314,12 @@ RECORDED_LOG = [
 
 CHECKSUMS_OF_LAYOUTS = {1: "32e2b25d89d8727e", 2: "c4335c9ec7269fd5"}
 """The checksum of the snapshot of `RECORDED_LOG`. Add a line for a new version; never change a released one."""
+CHECKSUMS_WITH_BLOCKS = {2: "dc0d6d81fd66c255"}
 
 
+@pytest.mark.parametrize(("sends_blocks", "checksums"), [(False, CHECKSUMS_OF_LAYOUTS), (True, CHECKSUMS_WITH_BLOCKS)])
 @in_loop
-def test_the_bytes_of_a_snapshot_change_only_with_the_version_of_the_layout():
+def test_the_bytes_of_a_snapshot_change_only_with_the_version_of_the_layout(sends_blocks, checksums):
     broker = MemoryBroker(now_ms=lambda: 1_800_000_000_000)
     broker.log_id = "log"
     broker.append(RECORDED_LOG)
@@ -306,11 +327,11 @@ def test_the_bytes_of_a_snapshot_change_only_with_the_version_of_the_layout():
     donor.window.adopt(donor.window.copy_content()._replace(seed=1))  # each process has its own
     donor.window.window_ms = 60_000
     donor.window.add(control.decode_control_record(b"\x00T", RECORDED_LOG[-1].value), timestamp_ms=0, now=0.0)
-    parts = join_pieces(donor.read().take_snapshot())
+    parts = join_pieces(donor.read().take_snapshot(sends_blocks=sends_blocks))
     assert {section for section, _ in parts} == set(Section)
     head = msgspec.structs.replace(layout.decode_head(parts[0][1]), store_bytes=0, size_bytes=0)  # estimates
     pieces = cut_parts([(Section.HEAD, layout.encode_head(head)), *parts[1:]])
-    assert xxh3_64_digest(b"".join(pieces)).hex() == CHECKSUMS_OF_LAYOUTS[layout.LAYOUT_VERSION]
+    assert xxh3_64_digest(b"".join(pieces)).hex() == checksums[layout.LAYOUT_VERSION]
 
 
 _RECEIVER = """

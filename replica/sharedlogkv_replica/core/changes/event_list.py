@@ -24,7 +24,7 @@ from sharedlogkv_replica.core.keys import is_user_key
 from sharedlogkv_replica.core.packed_origins import NO_PACKED_ORIGIN, PackedOrigin, is_packed_origin
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.revisions import is_rev, revision_of
-from sharedlogkv_replica.core.storage.entries import INLINE_VALUE_BYTES
+from sharedlogkv_replica.core.storage.entries import INLINE_VALUE_BYTES, WithOrigin
 from sharedlogkv_replica.core.storage.garbage import untrack
 from sharedlogkv_replica.core.storage.store import Event
 
@@ -76,8 +76,8 @@ def _large_previous_bytes(event: Event) -> int:
 
 def _sum_large_previous(events: list[Event]) -> int:
     total = 0
-    for event in events:
-        previous = event[3]
+    for fields in cast("list[tuple[WithOrigin | None, ...]]", events):  # so compiled code visits only one field
+        previous = fields[3]
         if previous is not None and _is_large(previous[1]):
             total += xxh3_64_intdigest(previous[1])
     return total

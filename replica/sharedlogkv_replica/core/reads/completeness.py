@@ -33,11 +33,12 @@ Time is measured by three clocks, and the longest time counts. A suspended machi
 clock of the log.
 """
 
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, cast
 
 from sharedlogkv_replica.core.control_records import BATCH_HEADER_KEY, BatchHeader, decode_control_record
-from sharedlogkv_replica.core.records import START, Batch, Offset, Position
+from sharedlogkv_replica.core.records import START, Batch, LogRecord, Offset, Position
 
 YOUNG_SECONDS: Final = 5.0
 MIN_COMPACTION_LAG_SECONDS: Final = 10.0
@@ -128,10 +129,12 @@ class Completeness:
                 self.intact_from = max(self.intact_from, _find_end_of_last_gap(batch, self.position))
             self.gapless_from = batch.position
         self.last_headers = {}
-        for offset, key, value, _ in records:
-            if key is not None and key == BATCH_HEADER_KEY and value is not None:
+        for fields in cast("Sequence[tuple[bytes | None, ...]]", records):  # so compiled code visits only the key
+            key = fields[1]
+            if key is not None and key == BATCH_HEADER_KEY:
+                offset, _, value, _ = cast("LogRecord", fields)
                 header = decode_control_record(key, value)
-                if isinstance(header, BatchHeader):
+                if value is not None and isinstance(header, BatchHeader):
                     self.last_headers[value] = header
                     self._add_header(offset, header)
         if self.repeated_from is not None:

@@ -1,8 +1,10 @@
 """The section `KEYS` of a snapshot (`layout.py`): the keys in byte order, with their headers, values and origins.
 
-A part is a MessagePack array of three items: adjacent entries (`core/storage/entries.py`) as one string of bytes, the
-large values of these entries, and the user of each entry. The numbers of large values and of users belong to the
-donor's map, and are ignored.
+A part is a MessagePack array of three items: adjacent blocks (`core/storage/blocks.py`), the large values of their
+entries, and the user of each entry. The list of users is empty if the map has none. The numbers of large values and of
+users belong to the donor's map, and are replaced.
+
+Earlier releases send and expect *joined entries* in place of the blocks: one string of bytes, always with the users.
 
 **The donor copies nothing.** It reads the live map from a cursor on. Before a key ahead of the cursor changes for the
 first time, its previous value is *preserved*. So a snapshot begins in constant time, and takes memory only for these:
@@ -15,7 +17,8 @@ first time, its previous value is *preserved*. So a snapshot begins in constant 
 For a key that did not exist, the next live key is noted, and the cursor jumps there. Otherwise the cursor might never
 overtake a client that appends keys quickly.
 
-**The receiver derives everything else:** blocks, sizes, the keys of leases, the use of quotas, and the digest.
+**The receiver keeps the blocks,** but reads each entry to check it. It derives the sizes, the keys of leases, the use
+of quotas, and the digest. A sum from the donor would not show that the donor's blocks are wrong.
 """
 
 from collections.abc import Sequence
@@ -28,13 +31,13 @@ from sharedlogkv_replica.core.packed_origins import NO_PACKED_ORIGIN
 from sharedlogkv_replica.core.records import LogRecord
 from sharedlogkv_replica.core.revisions import is_rev, lease_of
 from sharedlogkv_replica.core.snapshot.layout import PART_BYTES
+from sharedlogkv_replica.core.storage import blocks
 from sharedlogkv_replica.core.storage.entries import EntryCodec, WithOrigin, check_entry, key_at, size_at
-from sharedlogkv_replica.core.storage.entry_hash import HASH_MASK
-from sharedlogkv_replica.core.storage.sorted_map import SortedMap
+from sharedlogkv_replica.core.storage.sorted_map import BLOCK_ENTRIES, SortedMap
 from sharedlogkv_replica.core.storage.store import KEY_OVERHEAD_BYTES, Store
 from sharedlogkv_replica.errors import BadSnapshot
 
-_DECODER: Final = msgspec.msgpack.Decoder(tuple[bytes, list[bytes], list[bytes]])
+_DECODER: Final = msgspec.msgpack.Decoder(tuple[list[bytes] | bytes, list[bytes], list[bytes]])
 
 _ENTRY_BYTES: Final = 30  # approximate size of an entry, beside its key and value
 _PRESERVED_BYTES: Final = 38  # the same for the memory of a preserved key
@@ -49,22 +52,26 @@ _PRESERVED_WEIGHT: Final = 512
 class _Part:
     """The part that is being written."""
 
-    __slots__ = ("_codec", "entries", "large_values", "users", "weight")
+    __slots__ = ("_codec", "_has_users", "blocks", "large_values", "users", "weight")
 
-    def __init__(self) -> None:
+    def __init__(self, *, has_users: bool) -> None:
         self._codec: Final = EntryCodec()  # for the preserved keys
-        self.entries: Final[list[bytes]] = []
+        self._has_users: Final = has_users
+        self.blocks: Final[list[bytes]] = []
         self.large_values: Final[list[bytes]] = []
         self.users: Final[list[bytes]] = []
         self.weight = 0
 
     def add_block(self, codec: EntryCodec, block: bytes, first_at: int, end_at: int) -> int:
         """Add entries of a block until large values and users fill the part. Return where the added entries end."""
-        at = first_at
+        at, count, begins_block = first_at, 0, first_at == blocks.first_entry_at(block)
+        if begins_block and end_at == len(block) and not (self._has_users or codec.count_large()):
+            at = end_at
         while at < end_at and self.weight < PART_BYTES:
             self._add_references(codec, block, at)
-            at += size_at(block, at)
-        self.entries.append(block[first_at:at])
+            at, count = at + size_at(block, at), count + 1
+        is_whole = begins_block and at == len(block)
+        self.blocks.append(block if is_whole else blocks.cut(block[first_at:at], count, count)[0])
         self.weight += max(_BLOCK_WEIGHT, at - first_at)
         return at
 
@@ -72,15 +79,17 @@ class _Part:
         """Add a preserved key."""
         entry = b"" if found[0] == _ABSENT else self._codec.encode(key, found[0], found[1], found[2])
         if entry:
-            self.entries.append(entry)
+            self.blocks.append(blocks.pack([entry]))
             self._add_references(self._codec, entry, 0)
         self.weight += max(_PRESERVED_WEIGHT, len(entry))
 
     def _add_references(self, codec: EntryCodec, data: bytes, at: int) -> None:
         """Add the user and the large value of the entry that begins at `at`."""
-        user, value = codec.find_user(data, at), codec.find_large(data, at)
-        self.users.append(user)
-        self.weight += len(user)
+        if self._has_users:
+            user = codec.find_user(data, at)
+            self.users.append(user)
+            self.weight += len(user)
+        value = codec.find_large(data, at)
         if value is not None:
             self.large_values.append(value)
             self.weight += len(value)
@@ -90,7 +99,8 @@ class _Part:
 class KeySource:
     """Writes the section. See `Source`. Call `preserve` before each change of the store."""
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: Store, *, sends_blocks: bool) -> None:
+        self._sends_blocks: Final = sends_blocks
         self.size_bytes: Final = store.data_bytes + _ENTRY_BYTES * len(store)
         self.pinned_bytes = 0
         self._map: Final = store.sorted_map
@@ -113,7 +123,8 @@ class KeySource:
         """See `Source`."""
         if self._cursor is None and not self._preserved:
             return None
-        part = _Part()
+        user_count = len(self._map.codec.users) + len(self._preserved.codec.users)
+        part = _Part(has_users=user_count > 0 or not self._sends_blocks)
         while part.weight < PART_BYTES:
             cursor, changed_key = self._cursor, self._preserved.first_key(b"")
             if cursor is not None and (changed_key is None or cursor < changed_key):
@@ -122,7 +133,10 @@ class KeySource:
                 self._add_changed(part, changed_key)
             else:
                 break
-        return msgspec.msgpack.encode((b"".join(part.entries), part.large_values, part.users))
+        if self._sends_blocks:
+            return msgspec.msgpack.encode((part.blocks, part.large_values, part.users))
+        joined = b"".join([block[blocks.first_entry_at(block) :] for block in part.blocks])
+        return msgspec.msgpack.encode((joined, part.large_values, part.users))
 
     def _add_unchanged(self, part: _Part, start: bytes, end: bytes | None) -> bytes | None:
         """Add the live keys of a range. Return the first key for which the part has no room, or else `end`."""
@@ -158,29 +172,37 @@ class KeySink:
         self._last_key = b""
 
     def add(self, part: bytes) -> None:
-        """See `Sink`. This is the hot loop of a start from a peer. It counts each key as `Store.apply` does."""
-        decoded: tuple[bytes, list[bytes], list[bytes]] = _DECODER.decode(part)
-        store, last_key = self._store, self._last_key
-        codec, has_quotas = store.sorted_map.codec, bool(store.quotas.all)
-        data = codec.adopt(decoded[0], decoded[1], decoded[2])
-        at = count = data_bytes = hashes = 0
-        while at < len(data):
-            key, rev = check_entry(data, at)
+        """See `Sink`."""
+        decoded: tuple[list[bytes] | bytes, list[bytes], list[bytes]] = _DECODER.decode(part)
+        content, large_values, users = decoded[0], decoded[1][::-1], decoded[2][::-1] or None
+        members = blocks.cut(content, len(decoded[2]), BLOCK_ENTRIES) if isinstance(content, bytes) else content
+        target = self._store.sorted_map
+        for number, block in enumerate(members):
+            blocks.check_slots(block)
+            members[number] = target.codec.adopt(block, blocks.first_entry_at(block), large_values, users)
+            self._count_keys(target.codec, members[number])
+        if large_values or users:
+            raise ValueError("a large value or a user has no entry")
+        target.extend(members)
+        if len(target) > self._key_count:
+            raise BadSnapshot("the snapshot has more keys than it has named")
+
+    def _count_keys(self, codec: EntryCodec, block: bytes) -> None:
+        """Check the keys of a block, and count them as `Store.apply` does. This is the hot loop of the start."""
+        store, last_key, at = self._store, self._last_key, blocks.first_entry_at(block)
+        has_quotas, hashes = bool(store.quotas.all), codec.sum_hashes(block, at)
+        while at < len(block):
+            key, rev = check_entry(block, at)
             if key <= last_key or not is_user_key(key) or not is_rev(rev):
                 raise BadSnapshot("the snapshot has a key that is invalid or out of order, or has an invalid revision")
-            size_bytes = codec.count_data_bytes(data, at)
-            data_bytes += size_bytes
-            hashes = (hashes + codec.hash(data, at)) & HASH_MASK
+            size_bytes: int = codec.count_data_bytes(block, at)
+            store.data_bytes += size_bytes
             if lease_id := lease_of(rev):
                 store.leases.attach(lease_id, key)
             if has_quotas:
                 store.quotas.add(key, KEY_OVERHEAD_BYTES + size_bytes)
-            last_key, count = key, count + 1
-            at += size_at(data, at)
-        if len(store) + count > self._key_count:
-            raise BadSnapshot("the snapshot has more keys than it has named")
-        store.sorted_map.extend_joined(data, count)
-        store.data_bytes += data_bytes
+            last_key = key
+            at += size_at(block, at)
         store.key_sum.add(last_key, hashes)
         self._last_key = last_key
 

@@ -5,23 +5,59 @@
 The slots lie together, so a lookup reads them and one entry, and causes few cache misses.
 """
 
-from typing import Final
+import struct
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Final
 
 from sharedlogkv_replica.core.storage.entries import SLOT_BYTES, key_at, size_at, tag_of
+
+if TYPE_CHECKING:
+    from mypy_extensions import i64  # see `bounds.py`
 
 EMPTY: Final = b"\x00"
 NOT_FOUND: Final = -1
 
 _COUNTS: Final = [bytes([count]) for count in range(256)]
+_SLOT_PACKERS: Final[dict[int, Callable[..., bytes]]] = {}  # by the number of entries
 
 
 def pack(entries: list[bytes]) -> bytes:
     """Return the block of up to 255 sorted entries."""
-    return _COUNTS[len(entries)] + b"".join([entry[:SLOT_BYTES] for entry in entries]) + b"".join(entries)
+    count = len(entries)
+    pack_slots = _SLOT_PACKERS.get(count)
+    if pack_slots is None:  # `struct` cuts each entry to its slot, several times faster than slices do
+        pack_slots = _SLOT_PACKERS[count] = struct.Struct(f"{SLOT_BYTES}s" * count).pack
+    return b"".join([_COUNTS[count], pack_slots(*entries), *entries])
+
+
+def join(low: bytes, high: bytes) -> bytes:
+    """Return one block with the entries of two adjacent blocks, which are up to 255."""
+    low_at, high_at = first_entry_at(low), first_entry_at(high)
+    return b"%b%b%b%b%b" % (_COUNTS[low[0] + high[0]], low[1:low_at], high[1:high_at], low[low_at:], high[high_at:])
+
+
+def check_slots(block: bytes) -> None:
+    """Raise `ValueError` or `IndexError` unless the slots describe the entries."""
+    slots_end: i64 = first_entry_at(block)
+    slot_at: i64 = 1
+    at = slots_end
+    while slot_at < slots_end:
+        low: i64 = block[slot_at + 1]
+        high: i64 = block[slot_at + 2]
+        if block[slot_at] != block[at] or low != block[at + 1] or high != block[at + 2]:
+            raise ValueError("a slot differs from its entry")
+        at += high << 8 | low
+        slot_at += SLOT_BYTES
+    if at != len(block):
+        raise ValueError("the slots do not cover their block")
 
 
 def cut(entries: bytes, count: int, most: int) -> list[bytes]:
-    """Divide `count` joined entries evenly into as few blocks of up to `most` entries as possible, but at least one."""
+    """Divide `count` joined entries evenly into as few blocks of up to `most` entries as possible, but at least one.
+
+    Raises:
+        IndexError, ValueError: `count` is wrong.
+    """
     members: list[bytes] = []
     block_count, at = max(1, (count + most - 1) // most), 0
     for number in range(block_count):
@@ -32,6 +68,8 @@ def cut(entries: bytes, count: int, most: int) -> list[bytes]:
             at += size_at(entries, at)
         parts.append(entries[first_at:at])
         members.append(b"".join(parts))
+    if at != len(entries):
+        raise ValueError("the number of the entries is wrong")
     return members
 
 

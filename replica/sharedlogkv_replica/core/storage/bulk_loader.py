@@ -4,6 +4,9 @@ The keys are divided into ranges, and each range has a *run*. A run collects its
 their arrival, in *pages*: blocks (`blocks.py`) that are not sorted. A full run is sorted and divided. At the end, one
 run after the other is sorted and moved to the map. Each sort handles few keys, which suits the processor's cache.
 
+Keys often ascend, as after a restore or with a counter in their names. Then a new run follows before a run is full, so
+no run is divided. If all keys of a run have ascended, its pages become the map's blocks.
+
 A small hash table in each run tells the page of a key, and a later write changes the key there. So a write returns the
 previous value as in the map, and replaced or deleted entries take no memory.
 
@@ -30,6 +33,8 @@ RUN_WEIGHT: Final = 6144
 Otherwise evenly spread keys would fill all runs at the same time, and one batch would sort many of them."""
 
 _NEW_RUN_SHARE: Final = 24  # a new run has about this part of the highest weight
+_ASCENDING_RUN_SHARE: Final = 4  # ascending keys fill this part, which leaves room for later keys among them
+_ASCENDING_KEYS: Final = 8  # random keys hardly ever have such a streak
 _SMALL_RUN_SHARE: Final = 96  # a run with less than this part is merged with its neighbour
 
 # A cell of a table has a *mark* of seven bits of the key's hash, and then 1 + the number of the page.
@@ -51,15 +56,19 @@ class _Run:
         tail: the entries of the next page.
         room: weight that may still be added. A deletion does not raise it, because the cell stays in use.
         weight: weight of the entries.
+        highest_key: the highest key that was added.
+        streak: number of the last new keys, each of which was the highest one.
+        is_sorted: True if this holds for all keys.
     """
 
-    __slots__ = ("_table", "pages", "room", "tail", "weight")
+    __slots__ = ("_table", "highest_key", "is_sorted", "pages", "room", "streak", "tail", "weight")
 
     def __init__(self, entries: list[bytes], limit: int) -> None:
         self._table: Final = array("H", _EMPTY_TABLE)
         self.pages: Final[list[bytes]] = []
         self.tail: Final[list[bytes]] = []
         self.room, self.weight = limit, 0
+        self.highest_key, self.streak, self.is_sorted = b"", 0, True
         untrack(self.pages)
         for entry in entries:
             self.write(key_at(entry, 0), entry)
@@ -83,6 +92,10 @@ class _Run:
         if entry:
             self._table[cell] = mark + len(self.pages) + 1
             self._add_weight(_weigh(entry))
+            if key > self.highest_key:
+                self.highest_key, self.streak = key, self.streak + 1
+            else:
+                self.streak, self.is_sorted = 0, False
             self.tail.append(entry)
             if len(self.tail) == BLOCK_ENTRIES:
                 self.pages.append(blocks.pack(self.tail))
@@ -160,10 +173,11 @@ class BulkLoader:
 
     def move_slice(self) -> bool:
         """Move the first run to the map, and return whether runs remain. No write may follow."""
-        entries, codec = self._runs.pop(0).sort(), self._target.codec
-        for entry in entries:
-            self.hash_sum = (self.hash_sum + codec.hash(entry)) & HASH_MASK
-        self._target.extend(entries)
+        run, target = self._runs.pop(0), self._target
+        members = [*run.pages, blocks.pack(run.tail)] if run.is_sorted else target.pack(run.sort())
+        for block in members:
+            self.hash_sum = (self.hash_sum + target.codec.sum_hashes(block, blocks.first_entry_at(block))) & HASH_MASK
+        target.extend(members)
         return bool(self._runs)
 
     def abandon(self, garbage: Garbage) -> None:
@@ -176,6 +190,10 @@ class BulkLoader:
         assert len(self._runs) == len(self._bounds.keys), "a write came after `move_slice`"
         number = self._bounds.find(key)
         run = self._runs[number]
+        if entry and self._begins_run(run, key):
+            number, run = number + 1, _Run([], self._choose_limit(key))
+            self._runs.insert(number, run)
+            self._bounds.replace(number, number, [key])
         previous = run.write(key, entry)
         if entry:
             self._length += 1
@@ -189,14 +207,21 @@ class BulkLoader:
         self._length -= 1
         return self._target.codec.release(previous, 0)
 
+    def _begins_run(self, run: _Run, key: bytes) -> bool:
+        """Return whether `key` continues the ascending keys of `run`, and these are enough."""
+        is_long = run.streak >= _ASCENDING_KEYS and run.weight * _ASCENDING_RUN_SHARE >= self._run_weight
+        return is_long and key > run.highest_key
+
+    def _choose_limit(self, bound: bytes) -> int:
+        return self._run_weight - hash(bound) % (self._run_weight // 2)
+
     def _rebuild(self, first: int, end: int) -> None:
         """Replace the runs from `first` to `end` by new runs of equal length."""
         entries = [entry for run in self._runs[first:end] for entry in run.sort()]
         weight = sum([run.weight for run in self._runs[first:end]])
         parts = divide(entries, max(1, len(entries) * self._run_weight // (_NEW_RUN_SHARE * weight + 1)))
         bounds = [self._bounds.keys[first], *[key_at(part[0], 0) for part in parts[1:]]]
-        limits = [self._run_weight - hash(bound) % (self._run_weight // 2) for bound in bounds]
-        self._runs[first:end] = [_Run(part, limits[number]) for number, part in enumerate(parts)]
+        self._runs[first:end] = [_Run(part, self._choose_limit(bounds[number])) for number, part in enumerate(parts)]
         self._bounds.replace(first, end, bounds)
 
 

@@ -17,15 +17,18 @@ Snapshots contain entries, so a change of these bytes needs a higher `LAYOUT_VER
 """
 
 from array import array
-from typing import Final, TypeAlias, final
+from typing import TYPE_CHECKING, Final, TypeAlias, final
 
 from xxhash import xxh32_intdigest
 
 from sharedlogkv_replica.core.packed_origins import TIME_BYTES, PackedOrigin
 from sharedlogkv_replica.core.records import USER_LIMIT_BYTES
-from sharedlogkv_replica.core.storage.entry_hash import JOINED_VALUE_BYTES, hash_entry, hash_joined
+from sharedlogkv_replica.core.storage.entry_hash import JOINED_VALUE_BYTES, add_hashes, hash_entry, hash_joined
 from sharedlogkv_replica.core.storage.garbage import Garbage, untrack
-from sharedlogkv_replica.core.storage.user_table import UserTable
+from sharedlogkv_replica.core.storage.user_table import NO_USER, UserTable
+
+if TYPE_CHECKING:
+    from mypy_extensions import i64  # see `bounds.py`
 
 Versioned: TypeAlias = tuple[bytes, bytes]
 """Header `slkv-rev` and value of a key (`core/revisions.py`). The version of a key is the revision in this header."""
@@ -43,6 +46,7 @@ _USER_AT: Final = 6
 _TIME_AT: Final = 8
 _KEY_AT: Final = _TIME_AT + TIME_BYTES
 _IS_LARGE: Final = 128
+_REV_MASK: Final = _IS_LARGE - 1
 _NUMBER_BYTES: Final = 4
 
 _xxh32: Final = xxh32_intdigest  # compiled code looks up an imported name at each call
@@ -51,6 +55,12 @@ _xxh32: Final = xxh32_intdigest  # compiled code looks up an imported name at ea
 def tag_of(key: bytes) -> int:
     """Return the tag of a key. It needs no secret, because equal tags only make a lookup compare one block's keys."""
     return _xxh32(key) & 0xFF
+
+
+def _read_pair(data: bytes, at: "i64") -> "i64":
+    """Return the number in two bytes."""
+    high: i64 = data[at + 1]
+    return high << 8 | data[at]
 
 
 def size_at(data: bytes, at: int) -> int:
@@ -63,13 +73,13 @@ def key_at(data: bytes, at: int) -> bytes:
     return data[at + _KEY_AT : at + _KEY_AT + data[at + 3] + data[at + 4] * 256]
 
 
-def check_entry(data: bytes, at: int) -> tuple[bytes, bytes]:
+def check_entry(data: bytes, at: "i64") -> tuple[bytes, bytes]:
     """Return key and header of the entry that begins at `at`. Raises `ValueError` if its tag would hide the key."""
-    key = key_at(data, at)
+    rev_at = at + _KEY_AT + _read_pair(data, at + 3)
+    key = data[int(at + _KEY_AT) : int(rev_at)]
     if data[at] != tag_of(key):
         raise ValueError("an entry has a wrong tag")
-    rev_at = at + _KEY_AT + len(key)
-    return key, data[rev_at : rev_at + data[at + 5] % _IS_LARGE]
+    return key, data[int(rev_at) : int(rev_at + (data[at + 5] & _REV_MASK))]
 
 
 @final
@@ -96,9 +106,12 @@ class EntryCodec:
             rev_field += _IS_LARGE
             value = self._hold(value).to_bytes(_NUMBER_BYTES, "little")
         size = _KEY_AT + len(key) + len(rev) + len(value)
-        fields = tag_of(key) | size << 8 | len(key) << 24 | rev_field << 40 | self.users.hold(origin[TIME_BYTES:]) << 48
+        fields = tag_of(key) | size << 8 | len(key) << 24 | rev_field << 40
+        time: bytes = origin
+        if len(origin) > TIME_BYTES:
+            fields, time = fields | self.users.hold(origin[TIME_BYTES:]) << 48, origin[:TIME_BYTES]
         head = fields.to_bytes(_TIME_AT, "little")
-        return b"%b%b%b%b%b" % (head, origin[:TIME_BYTES], key, rev, value)  # compiled, this beats `join`
+        return b"%b%b%b%b%b" % (head, time, key, rev, value)  # compiled, this beats `join`
 
     def decode(self, data: bytes, at: int) -> Versioned:
         """Return header and value of the entry that begins at `at`."""
@@ -120,52 +133,62 @@ class EntryCodec:
         """Return the value of the entry that begins at `at`, if it is large."""
         return None if data[at + 5] < _IS_LARGE else self._values[_number_at(data, at)]
 
-    def count_data_bytes(self, data: bytes, at: int) -> int:
+    def count_data_bytes(self, data: bytes, at: "i64") -> "i64":
         """Return the size of key and value of the entry that begins at `at`."""
-        size, large = size_at(data, at) - _KEY_AT - data[at + 5] % _IS_LARGE, self.find_large(data, at)
-        return size if large is None else size - _NUMBER_BYTES + len(large)
+        rev_field: i64 = data[at + 5]
+        size = _read_pair(data, at + 1) - _KEY_AT - (rev_field & _REV_MASK)
+        return size if rev_field < _IS_LARGE else size - _NUMBER_BYTES + len(self._values[_number_at(data, at)])
 
-    def hash(self, data: bytes, at: int = 0) -> int:
-        """Return the `hash_entry` of the entry that begins at `at`. A small value needs no decoding for this."""
-        key_bytes, rev_field, size = data[at + 3] + data[at + 4] * 256, data[at + 5], size_at(data, at)
-        if rev_field < _IS_LARGE and size - _KEY_AT - key_bytes - rev_field <= JOINED_VALUE_BYTES:
-            return hash_joined(data[at + _KEY_AT : at + size], key_bytes, rev_field)
-        rev, value = self.decode(data, at)
-        return hash_entry(key_at(data, at), rev, value)
+    def sum_hashes(self, data: bytes, at: "i64") -> int:
+        """Return the sum of `hash_entry` over the entries from `at` on. A small value needs no decoding for this."""
+        hashes: list[object] = []
+        while at < len(data):
+            rev_field: i64 = data[at + 5]
+            key_bytes, size = _read_pair(data, at + 3), _read_pair(data, at + 1)
+            if rev_field < _IS_LARGE and size - _KEY_AT - key_bytes - rev_field <= JOINED_VALUE_BYTES:
+                hashes.append(hash_joined(data[int(at + _KEY_AT) : int(at + size)], key_bytes, rev_field))
+            else:
+                rev, value = self.decode(data, at)
+                hashes.append(hash_entry(key_at(data, at), rev, value))
+            at += size
+        return add_hashes(hashes)
 
-    def adopt(self, data: bytes, large_values: list[bytes], users: list[bytes]) -> bytes:
-        """Hold the large values and users of the joined entries of another map. Return the entries with new numbers.
+    def adopt(self, data: bytes, at: "i64", large_values: list[bytes], users: list[bytes] | None) -> bytes:
+        """Hold the large values and users of another map's entries. Return `data`, or a copy with new numbers.
 
         Args:
-            data: the entries.
-            large_values: the values of the entries that have a large one.
-            users: the user of each entry.
+            data: ends with the entries.
+            at: where they begin.
+            large_values: a stack, from which each entry with a large value takes this value.
+            users: a stack, from which each entry takes its user; None if no entry has a user.
 
         Raises:
             IndexError, ValueError: the sizes of the entries are wrong, or they have other large values or users.
         """
-        adopted = bytearray(data)
-        at = count = large_count = 0
+        changed: bytearray | None = None
         while at < len(data):
-            is_large, end = data[at + 5] >= _IS_LARGE, at + size_at(data, at)
-            value_bytes = end - (at + _KEY_AT + data[at + 3] + data[at + 4] * 256 + data[at + 5] % _IS_LARGE)
-            if end > len(data) or not 0 <= value_bytes <= INLINE_VALUE_BYTES:
+            rev_field: i64 = data[at + 5]
+            end = at + _read_pair(data, at + 1)
+            value_bytes = end - (at + _KEY_AT + _read_pair(data, at + 3) + (rev_field & _REV_MASK))
+            if end > len(data) or value_bytes < 0 or value_bytes > INLINE_VALUE_BYTES:
                 raise ValueError("the sizes of an entry do not fit")
-            if is_large:
-                value = large_values[large_count]
+            if rev_field >= _IS_LARGE:
+                value = large_values.pop()
                 if value_bytes != _NUMBER_BYTES or len(value) <= INLINE_VALUE_BYTES:
                     raise ValueError("an entry has no large value")
-                adopted[end - _NUMBER_BYTES : end] = self._hold(value).to_bytes(_NUMBER_BYTES, "little")
-                large_count += 1
-            if len(users[count]) > USER_LIMIT_BYTES:
-                raise ValueError("the name of a user is too long")
-            number = self.users.hold(users[count])
-            if number != _user_number_at(data, at):
-                adopted[at + _USER_AT], adopted[at + _USER_AT + 1] = number & 0xFF, number >> 8
-            at, count = end, count + 1
-        if large_count != len(large_values) or count != len(users):
-            raise ValueError("a large value or a user has no entry")
-        return bytes(adopted)
+                changed = changed or bytearray(data)
+                changed[end - _NUMBER_BYTES : end] = self._hold(value).to_bytes(_NUMBER_BYTES, "little")
+            number = NO_USER if users is None else self._adopt_user(users.pop())
+            if number != _read_pair(data, at + _USER_AT):
+                changed = changed or bytearray(data)
+                changed[at + _USER_AT], changed[at + _USER_AT + 1] = number & 0xFF, number >> 8
+            at = end
+        return data if changed is None else bytes(changed)
+
+    def _adopt_user(self, name: bytes) -> int:
+        if len(name) > USER_LIMIT_BYTES:
+            raise ValueError("the name of a user is too long")
+        return self.users.hold(name)
 
     def release(self, data: bytes, at: int) -> WithOrigin:
         """Decode an entry for the last time, because it is replaced or deleted."""

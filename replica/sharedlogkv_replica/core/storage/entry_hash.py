@@ -3,7 +3,7 @@
 Replicas of different releases compare these sums. So a change here needs a higher `DIGEST_VERSION`.
 """
 
-from typing import Final, final
+from typing import Any, Final, final
 
 from xxhash import xxh3_64_intdigest
 
@@ -13,18 +13,28 @@ HASH_MASK: Final = (1 << 60) - 1
 JOINED_VALUE_BYTES: Final = 512  # copying a longer value takes more time than a second call
 
 _xxh3: Final = xxh3_64_intdigest  # compiled code looks up an imported name at each call
+_xxh3_object: Final[Any] = xxh3_64_intdigest
 
 
 def hash_entry(key: bytes, rev: bytes, value: bytes) -> int:
     """Return the hash of a key with its header `slkv-rev` and its value. This runs for every record."""
     if len(value) <= JOINED_VALUE_BYTES:
-        return hash_joined(b"%b%b%b" % (key, rev, value), len(key), len(rev))
+        return _xxh3(b"%b%b%b" % (key, rev, value), len(key) << 8 | len(rev)) & HASH_MASK
     return _xxh3(value, _xxh3(key + rev, len(key) << 8 | len(rev))) & HASH_MASK
 
 
-def hash_joined(joined: bytes, key_bytes: int, rev_bytes: int) -> int:
-    """Return `hash_entry` of a key, its header and a value of up to `JOINED_VALUE_BYTES`, which are joined."""
-    return _xxh3(joined, key_bytes << 8 | rev_bytes) & HASH_MASK
+def hash_joined(joined: bytes, key_bytes: int, rev_bytes: int) -> object:
+    """Return `hash_entry` of a joined key, header and value of up to `JOINED_VALUE_BYTES`, before `HASH_MASK`.
+
+    The result is for `add_hashes`. As an `int`, compiled code would convert it twice.
+    """
+    return _xxh3_object(joined, key_bytes << 8 | rev_bytes)
+
+
+def add_hashes(hashes: list[Any]) -> int:
+    """Return the sum of results of `hash_entry` and `hash_joined`."""
+    total: int = sum(hashes)
+    return total & HASH_MASK
 
 
 @final

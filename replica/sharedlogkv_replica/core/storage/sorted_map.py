@@ -167,19 +167,29 @@ class SortedMap:
         """Remove a key, and return its header, value and origin; None if it did not exist."""
         return self._write(key, b"")
 
-    def extend(self, entries: list[bytes]) -> None:
-        """Add sorted entries of `codec`, whose keys are above all keys of the map."""
-        self.extend_joined(b"".join(entries), len(entries))
+    def extend(self, new_blocks: list[bytes]) -> None:
+        """Add sorted blocks with entries of `codec`, whose keys are above all keys of the map.
 
-    def extend_joined(self, entries: bytes, count: int) -> None:
-        """Do the same as `extend` with `count` entries that are joined."""
+        A block stays as it is, unless it fits into its neighbour, or would break invariant 2.
+        """
         group_number, number = self._locate(None)
-        group = self._groups[group_number]
-        group.key_count += count
-        self._length += count
-        last = group.blocks[number]
-        entries, count = last[blocks.first_entry_at(last) :] + entries, blocks.count_entries(last) + count
-        self._replace_blocks(group_number, number, number + 1, blocks.cut(entries, count, self._block_entries))
+        group, most = self._groups[group_number], self._block_entries
+        members = [group.blocks[number]]
+        for block in new_blocks:
+            count, last_count = blocks.count_entries(block), blocks.count_entries(members[-1])
+            group.key_count += count
+            self._length += count
+            if last_count + count <= most:
+                members[-1] = blocks.join(members[-1], block)
+            elif count <= most and min(count, last_count) >= most // 3:
+                members.append(block)
+            else:
+                members.extend(self.pack(blocks.unpack(members.pop()) + blocks.unpack(block)))
+        self._replace_blocks(group_number, number, number + 1, members)
+
+    def pack(self, entries: list[bytes]) -> list[bytes]:
+        """Return as few blocks as the sorted `entries` need in this map."""
+        return [blocks.pack(part) for part in divide(entries, self._block_entries)]
 
     def clear(self, garbage: Garbage) -> None:
         """Remove all keys, and leave them to `garbage`."""
@@ -203,17 +213,12 @@ class SortedMap:
         group.key_count += growth
         self._length += growth
         if count > self._block_entries:
-            self._repack(group_number, number, number + 1, blocks.unpack(changed))
+            self._replace_blocks(group_number, number, number + 1, self.pack(blocks.unpack(changed)))
         elif count < self._block_entries // 3 and len(group.blocks) > 1:
             left = max(0, number - 1)
             entries = blocks.unpack(group.blocks[left]) + blocks.unpack(group.blocks[left + 1])
-            self._repack(group_number, left, left + 2, entries)
+            self._replace_blocks(group_number, left, left + 2, self.pack(entries))
         return previous
-
-    def _repack(self, group_number: int, first: int, end: int, entries: list[bytes]) -> None:
-        """Replace the blocks from `first` to `end` of a group by as few blocks as `entries` need."""
-        parts = divide(entries, self._block_entries)
-        self._replace_blocks(group_number, first, end, [blocks.pack(part) for part in parts])
 
     def _replace_blocks(self, group_number: int, first: int, end: int, members: list[bytes]) -> None:
         group = self._groups[group_number]

@@ -171,17 +171,19 @@ class Store:
         grown = skipped = uncounted = 0
         origin, packed = NO_ORIGIN, NO_PACKED_ORIGIN
         reserved: list[LogRecord] = []
-        for at, record in enumerate(records):
-            offset, key, value, rev = record
+        origin_list = list(origins)  # compiled code reads a list without a call
+        for at, (offset, key, value, header) in enumerate(list(records)):
             if key is None or not is_user_key(key):
                 skipped += 1
-                self._apply_reserved(record, reserved)
+                self._apply_reserved((offset, key, value, header), reserved)
                 continue
-            if rev is None or not is_rev(rev):
+            if header is not None and is_rev(header):
+                rev = header
+            else:
                 rev = b"%d" % (offset + 1)
                 uncounted += 1
-            if origins and origins[at] is not origin:
-                origin = origins[at]
+            if origin_list and origin_list[at] is not origin:
+                origin = origin_list[at]
                 packed = pack_origin(origin)
             if loader is None:
                 old = data.pop(key) if value is None else data.put(key, rev, value, packed)

@@ -5,6 +5,7 @@ Bandwidth Control") and `memory.limit_in_bytes` ("Memory Resource Controller").
 """
 
 import contextlib
+import io
 import os
 from collections.abc import Iterator
 from pathlib import Path
@@ -50,7 +51,8 @@ def read_used_memory_bytes() -> int:
     This includes memory that was freed, but not given back to the kernel. Without `/proc`, as on macOS, it is 0.
     """
     try:
-        _, resident, shared, *_ = Path("/proc/self/statm").read_bytes().split()
+        with io.FileIO("/proc/self/statm") as file:  # a start asks for each piece or batch, and `Path` is slow
+            _, resident, shared, *_ = file.read(256).split()
     except OSError:
         return 0
     return (int(resident) - int(shared)) * os.sysconf("SC_PAGE_SIZE")

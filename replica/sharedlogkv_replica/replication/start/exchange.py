@@ -41,11 +41,13 @@ class SnapshotTerms(msgspec.Struct, frozen=True, array_like=True, gc=False):
         layouts: the versions of the layout that the new replica reads.
         owner: owner of its store.
         beginning: the log's first offset. A map that was read from an earlier one has keys that the log has lost.
+        takes_blocks: False for earlier releases, which expect joined entries (`core/snapshot/keys.py`).
     """
 
     layouts: tuple[int, ...]
     owner: str
     beginning: Position
+    takes_blocks: bool = False
 
 
 class SnapshotOffer(msgspec.Struct, frozen=True, array_like=True, gc=False):

@@ -132,7 +132,7 @@ class PeerStart:
             return None
         self._state.readiness = Readiness(False, Reason.REPLAYING, "the replica starts from a peer")
         beginning = await self._ask_beginning()
-        terms = SnapshotTerms((LAYOUT_VERSION,), self._settings.owner, beginning)
+        terms = SnapshotTerms((LAYOUT_VERSION,), self._settings.owner, beginning, takes_blocks=True)
         while self.receiver is None and self._progress.phase is Phase.SEARCHING:
             try:
                 self._link = await self._connect(await self._search(beginning, end))

@@ -43,9 +43,9 @@ class SnapshotWriter:
         size_bytes: approximate size of all pieces.
     """
 
-    def __init__(self, state: AppliedState, window: IdempotencyWindow) -> None:
+    def __init__(self, state: AppliedState, window: IdempotencyWindow, *, sends_blocks: bool) -> None:
         self._state = state
-        self._key_source = KeySource(state.store)
+        self._key_source = KeySource(state.store, sends_blocks=sends_blocks)
         self._lease_source = LeaseSource(state.store.leases)
         self._sources = deque(self._open_sources(window).items())  # the unfinished sections
         self.position: Final = state.position

@@ -126,7 +126,7 @@ class Decoder:
     def _read(self, source: Iterator[Any], records: list[LogRecord], collected: OriginList) -> None:
         """Add records of the current batch, until it ends or the result is full."""
         start, end, left_bytes = self._wanted_from, self._batch_end, self._left_bytes
-        count, most = 0, self._left_records
+        count, most, has_batch_time = 0, self._left_records, False
         while count < most and left_bytes > 0:
             record = next(source, None)  # aiokafka allows no second `iter`, so `for` can't continue a batch.
             if record is None:
@@ -141,9 +141,10 @@ class Decoder:
                 if offset < start == self._position:
                     continue
                 raise ValueError("its offsets are out of order")
-            if self.is_first_record_stamped is None:
-                self.is_first_record_stamped = record.timestamp_type == 1
-            self._timestamp_ms = record.timestamp or 0
+            if not has_batch_time:  # A broker gives one time to all records of a batch.
+                self._timestamp_ms, has_batch_time = record.timestamp or 0, record.timestamp_type == 1
+                if self.is_first_record_stamped is None:
+                    self.is_first_record_stamped = has_batch_time
             rev: bytes | None = None
             user, time_ms, has_rev = b"", 0, False
             headers: list[tuple[str, bytes | None]] = record.headers
