@@ -256,7 +256,7 @@ class KafkaLog(SharedLog):
         return self._known or self._note_settings(await self._queries.describe_config())
 
     async def _is_stamped(self, position: Position) -> bool:
-        reader = self._create_reader(position, LogCounters(), OwnBatches())
+        reader = self._create_reader(position, LogCounters(), OwnBatches(), StandbyPace())
         async with aclosing(reader.batches()) as batches:
             async for _ in batches:
                 if reader.is_first_record_stamped is not None:
@@ -303,7 +303,7 @@ class KafkaLog(SharedLog):
 
     def scan(self, start: Position = START) -> AsyncGenerator[Batch, None]:
         """See `SharedLog.scan`."""
-        return self._create_reader(start, LogCounters(), OwnBatches()).batches()
+        return self._create_reader(start, LogCounters(), OwnBatches(), StandbyPace()).batches()
 
     def _create_reader(
         self, start: Position, counters: LogCounters, own_batches: OwnBatches, standby_pace: StandbyPace
