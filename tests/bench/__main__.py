@@ -1,13 +1,13 @@
 """`make bench`: measures a replica and comparable programs (its peers) on this machine.
 
-    python -m tests.bench prepare               install and build what is needed: wrk, nginx, the load generators
+    python -m tests.bench prepare               install and build what is needed: wrk, nginx, etcd, the load generators
     python -m tests.bench run                   measure the figures of docs/performance.md
     python -m tests.bench run reads failover    measure some, and add them to the results of the same day and code
     python -m tests.bench run --check           and exit with 1 when a target is missed
-    python -m tests.bench run --baseline DIR    also compare with the replica of another checkout
+    python -m tests.bench run --baseline REF    also measure a commit, or the checkout in a folder
     python -m tests.bench publish               copy the results to docs/performance.json; then run `make generate`
 
-`run` needs `SLKV_KAFKA` (a testbed's shell sets it) and `etcd` on PATH. `prepare` needs the package registries.
+`run` needs `SLKV_KAFKA` (a testbed's shell sets it). `prepare` needs the package registries.
 """
 
 import argparse
@@ -29,6 +29,7 @@ from tests.bench import (
     control_plane,
     cpu_per_request,
     cut_off,
+    etcd,
     etcd_benchmark,
     failover,
     footprint,
@@ -48,14 +49,18 @@ from tests.bench import (
     tenants,
     transactions,
     watches,
+    zone_network,
+    zones,
 )
+from tests.bench.baseline import prepare_baseline
 from tests.bench.errors import BenchError
 from tests.bench.figures import Figure, format_table, unmet
 from tests.bench.programs import find_program, require_program
 from tests.bench.results import Results
 from tests.bench.site import Site
+from tests.bench.warm_up import warm_up_brokers
 from tests.control_plane import programs as control_plane_programs
-from tools.commands import CommandFailed, run
+from tools.commands import run
 from tools.generate import performance
 from tools.pipeline.long_run import compute_product_digest
 from tools.project import REPOSITORY
@@ -63,21 +68,23 @@ from tools.replica_program import require_compiled
 from tools.testbed import layout
 
 PUBLISHED: dict[str, Callable[[Site], Iterable[Figure]]] = {
-    "puts": puts.measure,
     "transactions": transactions.measure,
-    "ranges": ranges.measure,
     "watches": watches.measure,
+    "zones": zones.measure,
+    "puts": puts.measure,
+    "ranges": ranges.measure,
     "kubernetes": control_plane.measure,
     "failover": failover.measure,
     "reads": reads.measure,
     "secure-reads": secure_reads.measure,
     "footprint": footprint.measure,
     "peer-start": peer_start.measure,
+    "peer-start-cpu": peer_start.measure_cpu,
     "backup": backup.measure,
     "kafka-cut": cut_off.measure,
     "broker-loss": broker_loss.measure,  # last, because it leaves brokers that are not warm
 }
-"""The measurements behind docs/performance.md. The puts come first, because they warm up the brokers for the others."""
+"""The measurements behind docs/performance.md."""
 MEASUREMENTS = PUBLISHED | {
     "backup-delay": backup.measure_delay,
     "backup-large": backup.measure_large,
@@ -116,7 +123,9 @@ def _prepare(_: argparse.Namespace) -> int:
     if missing:
         print(f"bench: installing what Debian calls {' and '.join(missing)}", flush=True)
         subprocess.run([_INSTALLER, *missing], check=True)
-    print("bench: building the load generators", flush=True)
+    print("bench: building etcd and the load generators", flush=True)
+    etcd.build()
+    zone_network.build()
     load.build()
     etcd_benchmark.build()
     control_plane_programs.build("load")
@@ -133,7 +142,7 @@ def _run(options: argparse.Namespace) -> int:
         raise BenchError(f"there is no measurement {', '.join(unknown)}. Choose from: {' '.join(MEASUREMENTS)}")
     if "cpu-per-request" in options.measurements and options.baseline is None:
         raise BenchError("cpu-per-request compares with another checkout: name it by --baseline")
-    baseline = None if options.baseline is None else _baseline_program(options.baseline.absolute())
+    baseline = None if options.baseline is None else prepare_baseline(options.baseline)
     begin = time.monotonic()
 
     def say(what: str) -> None:
@@ -150,12 +159,14 @@ def _run(options: argparse.Namespace) -> int:
             bootstrap_servers, python=options.python, program=program, baseline=baseline, folder=Path(folder), say=say
         )
         try:
-            site.warm_up()
+            warm_up_brokers(site)
             for name in options.measurements or _list_default_measurements():
                 say(f"== {name} (load of the machine: {os.getloadavg()[0]:.1f})")
                 signal.alarm(_PUBLISHED_SECONDS if name in PUBLISHED else 0)
-                figures += results.measure(name, functools.partial(MEASUREMENTS[name], site), options.output)
+                measured = results.measure(name, functools.partial(MEASUREMENTS[name], site), options.output)
                 signal.alarm(0)
+                print(format_table(measured), flush=True)
+                figures += measured
             say("done")
         finally:
             site.close()
@@ -193,7 +204,7 @@ def _publish(options: argparse.Namespace) -> int:
 
 def _list_default_measurements() -> list[str]:
     """Return the published measurements. Outside a testbed, leave out those that need its API server or its faults."""
-    needs_testbed = ("kubernetes", "broker", "kafka")
+    needs_testbed = ("kubernetes", "broker", "kafka", "zones")
     return [name for name in PUBLISHED if "TESTBED" in os.environ or not name.startswith(needs_testbed)]
 
 
@@ -203,7 +214,7 @@ def _describe_conditions(python: Path) -> dict[str, str]:
     kernel = ".".join(platform.release().split(".")[:2])
     versions = {
         "Python": run(str(python), "-c", "import platform; print(platform.python_version())").strip(),
-        "etcd": run(require_program("etcd"), "--version").split()[2],
+        "etcd": run(require_program(str(etcd.PROGRAM)), "--version").split()[2],
     }
     if "TESTBED" in os.environ:
         versions["Kafka"] = next(layout.JARS.glob("kafka_*.jar")).stem.rpartition("-")[2]
@@ -223,22 +234,6 @@ def _replica_program(python: Path) -> tuple[str, ...]:
     return tuple(interpreter.build_replica_command(REPOSITORY))
 
 
-def _baseline_program(checkout: Path) -> list[str]:
-    """Return the command that starts the compiled replica of another checkout.
-
-    Raises:
-        BenchError: The checkout has no current build.
-    """
-    is_current_layout = (checkout / "tools/replica_program.py").exists()
-    module = "tools.replica_program" if is_current_layout else "tests.support.replica_program"  # as in a98a1b3
-    script = f"from {module} import require_compiled; require_compiled()"
-    try:
-        run("env", f"--chdir={checkout}", str(checkout / ".venv/bin/python"), "-c", script)
-    except CommandFailed as error:
-        raise BenchError(f"{checkout} has no compiled replica: run `make compiled` there\n{error}") from error
-    return interpreter.build_replica_command(checkout)
-
-
 def _parser() -> argparse.ArgumentParser:
     raw = argparse.RawDescriptionHelpFormatter
     parser = argparse.ArgumentParser(prog="python -m tests.bench", description=__doc__, formatter_class=raw)
@@ -249,8 +244,8 @@ def _parser() -> argparse.ArgumentParser:
     measure.add_argument("measurements", nargs="*", metavar="MEASUREMENT", help=f"of {names}")
     text = "the Python of the virtual environment whose replica is measured (default: this one)"
     measure.add_argument("--python", type=Path, default=Path(sys.executable), help=text)
-    text = "another checkout to compare with, in which `make compiled` has run"
-    measure.add_argument("--baseline", type=Path, metavar="DIR", help=text)
+    text = "a commit, or the folder of another checkout, to measure as a further side"
+    measure.add_argument("--baseline", metavar="REF", help=text)
     measure.add_argument("--output", type=Path, default=RESULTS, help=f"for the results (default: {RESULTS})")
     measure.add_argument("--check", action="store_true", help="exit with 1 when a target is missed")
     measure.set_defaults(act=_run)

@@ -1,28 +1,29 @@
 """Backups and restores: their processor time, the command's memory, and the delay of other clients' writes.
 
-A single leader saves its keys to a file, and an empty store restores them. The topics have one copy.
+A single leader saves its keys to a file, and an empty store restores them. The topics have one copy. Each build
+uses its own command and its own file.
 """
 
 import json
-import random
 import statistics
 import subprocess
-import sys
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from typing import Final
 
 from tests.bench import load
 from tests.bench.errors import BenchError
-from tests.bench.figures import Figure, Target, paired_ratio, summarize_runs
+from tests.bench.figures import Figure, Target, compare_sides, paired_ratio
+from tests.bench.filling import create_filled_topic, share_million_keys
+from tests.bench.interpreter import build_slkv_command
 from tests.bench.programs import require_program
 from tests.bench.replica import Replica
-from tests.bench.site import KEYS, VALUE_BYTES, Site, key_name
-from tests.support.waiting import wait_until
+from tests.bench.rounds import OURS, run_together, select
+from tests.bench.site import KEYS, Site
 
 TARGETS: Final = {"backup": Target("value", "at most", 20), "restore": Target("value", "at most", 60)}
 MEMORY_TARGET: Final = Target("ratio", "at most", 1.1)
@@ -44,12 +45,23 @@ class Cost:
 
 def measure(site: Site) -> Iterator[Figure]:
     """Yield the duration of both commands with a million keys."""
-    with leading(site, _fill(site, KEYS)) as source:
-        costs = _copy(site, source, KEYS)
-    for command, cost in costs.items():
+    with ExitStack() as stack:
+        sources = {
+            build: stack.enter_context(_build_leader(site, topic, f"source-{build}", site.builds[build]))
+            for build, topic in share_million_keys(site).items()
+        }
+        run_together(sources, Replica.await_leading)
+        costs = {
+            "backup": {build: [_save(site, source)] for build, source in sources.items()},
+            "restore": {build: [_restore(site, source, KEYS)] for build, source in sources.items()},
+        }
+    for command, runs in costs.items():
+        [cost] = runs[OURS]
         cpu_seconds = cost.command_cpu_seconds + cost.replica_cpu_seconds
-        yield summarize_runs(
-            [cost.seconds],
+        peaks_mib = select(runs, lambda run: run.peak_mib)
+        yield compare_sides(peaks_mib, name=f"{command}-peak", title=f"peak memory of `slkv {command}`", unit="MiB")
+        yield compare_sides(
+            select(runs, lambda run: run.seconds),
             name=command,
             title=f"{command} of 1M keys",
             unit="s",
@@ -61,7 +73,7 @@ def measure(site: Site) -> Iterator[Figure]:
 
 def measure_delay(site: Site) -> Iterator[Figure]:
     """Yield the p99 of puts during backups, against that without them."""
-    with leading(site, _fill(site, KEYS)) as source:
+    with leading(site, create_filled_topic(site, keys=KEYS)) as source:
         for connections in (1, 16):
             yield _measure_delay(site, source, connections)
 
@@ -70,8 +82,8 @@ def measure_large(site: Site) -> Iterator[Figure]:
     """Yield the command's memory with ten million keys, against one million."""
     costs = []
     for keys in (KEYS, 10 * KEYS):
-        with leading(site, _fill(site, keys)) as source:
-            costs.append(_copy(site, source, keys))
+        with leading(site, create_filled_topic(site, keys=keys)) as source:
+            costs.append({"backup": _save(site, source), "restore": _restore(site, source, keys)})
     for command in TARGETS:
         small, large = (each[command] for each in costs)
         yield Figure(
@@ -88,17 +100,16 @@ def measure_large(site: Site) -> Iterator[Figure]:
 
 
 @contextmanager
-def leading(site: Site, topic: str, *, name: str = "source") -> Iterator[Replica]:
+def leading(site: Site, topic: str, *, name: str = "source", program: Sequence[str] | None = None) -> Iterator[Replica]:
     """Yield a single replica as soon as it leads."""
-    with Replica(site, topic, name=name, options=["--write-mode=Leader"]) as replica:
-        replica.await_ready(timeout_seconds=600)
-        wait_until(lambda: replica.status()["leader"]["leaseHolds"], what="the replica to lead", timeout_seconds=60)
+    with _build_leader(site, topic, name, program) as replica:
+        replica.await_leading(timeout_seconds=600)
         yield replica
 
 
 def run_slkv(replica: Replica, *words: str) -> Cost:
     """Run a command. GNU time measures it, because a child of this process would count this process's memory."""
-    command = [require_program("time"), "--format=%U %S %M", sys.executable, "-m", "sharedlogkv.cli", *words]
+    command = [require_program("time"), "--format=%U %S %M", *build_slkv_command(replica.program), *words]
     began, before = time.monotonic(), replica.usage().cpu_seconds
     done = subprocess.run([*command, f"--url={replica.url}", "-o", "json"], capture_output=True, text=True, check=False)
     if done.returncode:
@@ -108,23 +119,22 @@ def run_slkv(replica: Replica, *words: str) -> Cost:
     return Cost(time.monotonic() - began, user + system, replica_seconds, peak_kib / 1024, json.loads(done.stdout))
 
 
-def _fill(site: Site, keys: int) -> str:
-    """Return a topic whose values are random hexadecimal digits, so that they compress only to half their size."""
-    site.say(f"filling a topic with {keys:,} keys")
-    chance = random.Random(0)
-    records = ((key_name(number), chance.randbytes(VALUE_BYTES // 2).hex().encode()) for number in range(keys))
-    return site.create_filled_topic(keys=0, copies=1, further=records)
+def _build_leader(site: Site, topic: str, name: str, program: Sequence[str] | None) -> Replica:
+    return Replica(site, topic, name=name, options=["--write-mode=Leader"], program=program)
 
 
-def _copy(site: Site, source: Replica, keys: int) -> dict[str, Cost]:
-    site.say("a backup and a restore")
-    path = str(site.folder / "backup")
-    saved = run_slkv(source, "backup", path, "--replace")
-    with leading(site, site.create_topic(), name="target") as target:
-        restored = run_slkv(target, "restore", path)
+def _save(site: Site, source: Replica) -> Cost:
+    site.say(f"a backup of {source.name}")
+    return run_slkv(source, "backup", str(site.folder / f"{source.name}.backup"), "--replace")
+
+
+def _restore(site: Site, source: Replica, keys: int) -> Cost:
+    site.say(f"a restore of {source.name}")
+    with leading(site, site.create_topic(), name="target", program=source.program) as target:
+        cost = run_slkv(target, "restore", str(site.folder / f"{source.name}.backup"))
         if target.status()["store"]["keys"] != keys:
             raise BenchError(f"the restored store does not have {keys:,} keys")
-    return {"backup": saved, "restore": restored}
+    return cost
 
 
 def _measure_delay(site: Site, replica: Replica, connections: int) -> Figure:

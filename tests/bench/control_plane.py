@@ -5,56 +5,63 @@ All programs share all processors, and the API server takes most of their time. 
 - Creations: 64 clients, each with its own connection, create ConfigMaps.
 - Start: the API server is killed and started. The time ends when it is ready and has the ConfigMaps in its cache.
 - Writes: updates at a steady rate, each seen by one of 100 watches. Every 2 s, a client lists Secrets, which have no
-  watch cache.
+  watch cache. The full rate keeps two processors busy, so requests queue. The light rate leaves about one free.
 """
 
 import base64
+import functools
 import json
+import operator
 import statistics
+from contextlib import ExitStack
 from typing import Final
 
 from tests.bench.api_server import ApiServer
 from tests.bench.errors import BenchError
-from tests.bench.figures import Figure, compare_pairs
+from tests.bench.figures import Figure, compare_sides
 from tests.bench.group import Group
-from tests.bench.sides import run_pairs, run_sides
+from tests.bench.rounds import run_rounds, run_together, select
+from tests.bench.sides import run_sides
 from tests.support.replica.client import ReplicaClient
 
-PAIRS: Final = 3
+ROUNDS: Final = 3
 OBJECTS: Final = 10_000
 LISTED_OBJECTS: Final = 2000
 LARGE_OBJECTS: Final = 500_000
 
 STEADY_SECONDS: Final = 6
 WRITES_PER_SECOND: Final = 100
+LIGHT_SECONDS: Final = 4
+LIGHT_WRITES_PER_SECOND: Final = 25
 _LISTED_NAMESPACE: Final = "listed"
 
 
 def measure(site):
     """Yield the rate of creations, the time of a start, and the latency of writes beside watches and lists."""
-    with (
-        run_sides(site, "kubernetes", size=3) as (etcd, ours),
-        ApiServer(site.folder, etcd) as on_etcd,
-        ApiServer(site.folder, ours) as on_ours,
-    ):
+    with run_sides(site, "kubernetes", size=3) as sides, ExitStack() as stack:
+        servers = {name: stack.enter_context(ApiServer(site.folder, side)) for name, side in sides.items()}
 
-        def run_on_both(title, run):
-            site.say(f"{PAIRS} pairs: {title}")
-            return run_pairs((on_etcd, on_ours), run, pairs=PAIRS)
+        def run_on_all(title, run, *, warms_up=False):
+            site.say(f"{ROUNDS} rounds: {title}")
+            return run_rounds(servers, run, rounds=ROUNDS, warms_up=warms_up)
 
-        def compare(name, title, unit, pairs):
-            return compare_pairs(pairs, name=f"kubernetes-{name}", title=f"kube-apiserver: {title}", unit=unit)
+        def compare(name, title, unit, runs):
+            return compare_sides(runs, name=f"kubernetes-{name}", title=f"kube-apiserver: {title}", unit=unit)
 
-        for server in (on_etcd, on_ours):
-            server.await_ready()
-        yield compare("create", "objects created", "/s", run_on_both("creations", _create_share))
-        yield compare("start", f"start with {OBJECTS:,} objects", "s", run_on_both("starts", ApiServer.time_restart))
-        for server in (on_etcd, on_ours):
+        run_together(servers, ApiServer.await_ready)
+        yield compare("create", "objects created", "/s", run_on_all("creations", _create_share, warms_up=True))
+        yield compare("start", f"start with {OBJECTS:,} objects", "s", run_on_all("starts", ApiServer.time_restart))
+        for server in servers.values():
             server.drive("create", "-secrets", f"-count={LISTED_OBJECTS}", namespace=_LISTED_NAMESPACE)
-        writes = run_on_both("writes beside watches and lists", lambda server: _write_beside_lists(site, server))
-        for share in ("p50", "p99"):
-            pairs = [(peer[f"{share}Ms"], our[f"{share}Ms"]) for peer, our in writes]
-            yield compare(f"write-{share}", f"{share} of a write", "ms", pairs)
+        for name, rate, seconds in (
+            ("light-write", LIGHT_WRITES_PER_SECOND, LIGHT_SECONDS),
+            ("write", WRITES_PER_SECOND, STEADY_SECONDS),
+        ):
+            title = f"{rate} writes a second"
+            writes = run_on_all(title, functools.partial(_write_beside_lists, rate=rate, seconds=seconds))
+            for share in ("p50", "p99"):
+                runs = select(writes, operator.itemgetter(f"{share}Ms"))
+                yield compare(f"{name}-{share}", f"{share} of {title}", "ms", runs)
 
 
 def measure_large(site):
@@ -73,7 +80,7 @@ def measure_large(site):
             server.kill()
             _multiply_object(store)
             yield figure("start", "start of the API server", "s", server.time_restart())
-            p99_ms = statistics.median(_write_steadily(site, 100, server)["p99Ms"] for _ in range(PAIRS))
+            p99_ms = statistics.median(_write_steadily(server, 100, STEADY_SECONDS)["p99Ms"] for _ in range(ROUNDS))
             yield figure("write", "p99 of 100 writes a second, beside watches", "ms", p99_ms)
             replica = store.followers()[0]
             yield figure("size", "size of the store", "MiB", replica.status()["store"]["sizeBytes"] / 2**20)
@@ -108,18 +115,16 @@ def _multiply_object(store):
 
 def _create_share(server):
     """Create so many objects that all runs together make `OBJECTS`. Return the rate."""
-    return server.drive("create", f"-count={OBJECTS // (1 + PAIRS)}")["perSecond"]
+    return server.drive("create", f"-count={OBJECTS // (1 + ROUNDS)}")["perSecond"]
 
 
-def _write_steadily(site, rate, server, *flags):
-    result = server.drive("steady", f"-rate={rate}", f"-count={rate * STEADY_SECONDS}", *flags)
-    site.say(f"  on {'a store' if isinstance(server.storage, Group) else 'etcd'}: {result}")
-    return result
+def _write_steadily(server, rate, seconds, *flags):
+    return server.drive("steady", f"-rate={rate}", f"-count={rate * seconds}", *flags)
 
 
-def _write_beside_lists(site, server):
+def _write_beside_lists(server, *, rate, seconds):
     fetched_before = server.count_fetched_secrets()
-    result = _write_steadily(site, WRITES_PER_SECOND, server, f"-list-secrets={_LISTED_NAMESPACE}")
+    result = _write_steadily(server, rate, seconds, f"-list-secrets={_LISTED_NAMESPACE}")
     if not 0 < result["lists"] * LISTED_OBJECTS <= server.count_fetched_secrets() - fetched_before:
         raise BenchError(f"the lists did not reach the storage: {result}")
     return result

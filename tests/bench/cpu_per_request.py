@@ -11,6 +11,7 @@ from typing import Final
 
 from tests.bench import load, wrk
 from tests.bench.figures import Figure, Target, paired_ratio
+from tests.bench.filling import create_filled_topic
 from tests.bench.group import Group
 from tests.bench.programs import CLIENT_CORE, SERVER_CORE
 from tests.bench.replica import Replica
@@ -34,7 +35,7 @@ def measure(site: Site) -> Iterator[Figure]:
         return
 
     def store(name: str, program: Sequence[str]) -> Group:
-        topic = site.create_filled_topic(keys=KEYS, copies=1)
+        topic = create_filled_topic(site, keys=KEYS, program=program)
         return Group(site, topic, name=name, size=1, core=SERVER_CORE, program=program)
 
     with store("cpu-baseline", site.baseline) as baseline_store, store("cpu-ours", site.program) as our_store:

@@ -1,18 +1,19 @@
 """The pause of writes when the leader's packets to and from Kafka are dropped, while its peers still reach it.
 
-Each replica runs on a host of the testbed. The clients and the checks are those of `failover`.
+Each replica runs on a host of the testbed. The clients and the checks are those of `failover`. The replicas have
+fixed ports, so the builds run one after the other. Timeouts decide this pause, and the machine's speed does not.
 """
 
 import os
-import statistics
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from typing import Final
 
 from tests.bench.failover import CONNECTIONS, SIZE, require_unharmed
-from tests.bench.figures import Figure, Target, longest_note
+from tests.bench.figures import Figure, Target, compare_sides, longest_note
 from tests.bench.load import Observer
+from tests.bench.rounds import OURS
 from tests.bench.site import Site
 from tests.chaos.http_client import HTTP_PORT
 from tests.chaos.replicas import Replica, Setting, leaders
@@ -25,26 +26,21 @@ from tools.testbed import layout
 TIMES: Final = 3
 TARGET: Final = Target("value", "at most", 2.0)
 _BEFORE_SECONDS: Final = 5.0
-_AFTER_SECONDS: Final = 2.0
+_AFTER_SECONDS: Final = 1.0
 _RECOVERY_SECONDS: Final = 60.0
 
 
 def measure(site: Site) -> Iterator[Figure]:
     """Yield the median pause. This needs a testbed with three hosts."""
     site.say(f"{TIMES} times: the leader is cut off from Kafka")
-    ours = _observe_cuts(site, site.program)
-    peers = _observe_cuts(site, site.baseline) if site.baseline else []
-    yield Figure(
+    runs = {build: _observe_cuts(site, program) for build, program in site.builds.items()}
+    yield compare_sides(
+        runs,
         name="kafka-cut",
         title=f"leader cut off from Kafka: no write acknowledged, median of {TIMES}",
         unit="s",
-        ours=statistics.median(ours),
-        our_note=longest_note(ours),
-        peer="baseline" if peers else None,
-        peers=statistics.median(peers) if peers else None,
+        our_note=longest_note(runs[OURS]),
         target=TARGET,
-        our_runs=ours,
-        details={"baseline": peers},
     )
 
 

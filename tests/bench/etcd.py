@@ -6,26 +6,35 @@ from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
 from types import TracebackType
-from typing import Any, Self
+from typing import Any, Final, Self
 
 from tests.bench.errors import BenchError
-from tests.bench.programs import Program, free_port, require_program
+from tests.bench.programs import LOCAL, Place, Program, free_port
+from tests.support.go_program import build_go, cached
 from tests.support.replica.client import ReplicaClient
 from tests.support.waiting import wait_until
+
+PROGRAM: Final = cached("sharedlogkv-bench/etcd")
+
+
+def build() -> None:
+    """Build the release of etcd that `etcd_server/go.mod` names."""
+    build_go(Path(__file__).with_name("etcd_server"), PROGRAM)
 
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """The name and the ports of a member."""
+    """The name, the place and the ports of a member."""
 
     name: str = "default"
+    place: Place = LOCAL
     port: int = field(default_factory=free_port)
     peer_port: int = field(default_factory=free_port)
 
     @property
     def peer_url(self) -> str:
         """The URL at which the other members reach this member."""
-        return f"http://127.0.0.1:{self.peer_port}"
+        return f"http://{self.place.host}:{self.peer_port}"
 
 
 class Etcd(Program):
@@ -49,8 +58,8 @@ class Etcd(Program):
         core: int | None = None,
     ) -> None:
         self.member = member = member or Member()
-        self.port = member.port
-        client, peer = f"http://127.0.0.1:{member.port}", member.peer_url
+        self.host, self.port = member.place.host, member.port
+        client, peer = f"http://{self.host}:{member.port}", member.peer_url
         addresses = [
             f"--name={member.name}",
             f"--listen-client-urls={client}",
@@ -62,7 +71,7 @@ class Etcd(Program):
         # The history of the bench's own puts would trip the quota's alarm, which has nothing to do with its speed.
         quota = f"--quota-backend-bytes={8 << 30}"
         data = f"--data-dir={folder / member.name}"
-        command = [require_program("etcd"), data, *addresses, quota, "--log-level=warn", *options]
+        command = [*member.place.launcher, str(PROGRAM), data, *addresses, quota, "--log-level=warn", *options]
         super().__init__("etcd", command, log=folder / f"{member.name}.log", core=core)
 
     def await_ready(self) -> float:
@@ -71,7 +80,7 @@ class Etcd(Program):
 
         def is_healthy() -> bool:
             self.require_alive()
-            with ReplicaClient("127.0.0.1", self.port) as client:
+            with ReplicaClient(self.host, self.port) as client:
                 return client.request("GET", "/health").status == 200
 
         wait_until(is_healthy, what="etcd to be healthy", timeout_seconds=120, every_seconds=0.01)
@@ -80,11 +89,11 @@ class Etcd(Program):
     @property
     def url(self) -> str:
         """The address in the load generator's format."""
-        return f"etcd://127.0.0.1:{self.port}"
+        return f"etcd://{self.host}:{self.port}"
 
     def status(self) -> dict[str, Any]:
         """Return the answer of `Maintenance.Status`."""
-        with ReplicaClient("127.0.0.1", self.port) as client:
+        with ReplicaClient(self.host, self.port) as client:
             document: dict[str, Any] = client.request("POST", "/v3/maintenance/status", body=b"{}").json()
         return document
 
@@ -102,51 +111,62 @@ class EtcdCluster:
         options: Further options of the command line.
         size: Number of members.
         core: The processor that they must stay on; None for any.
+        places: The place of each member.
 
     Attributes:
-        members: The processes.
+        servers: The processes.
     """
 
-    def __init__(self, folder: Path, options: Sequence[str] = (), *, size: int, core: int | None = None) -> None:
-        members = [Member(f"member-{number}") for number in range(1, size + 1)]
-        self.members = [
+    def __init__(
+        self,
+        folder: Path,
+        options: Sequence[str] = (),
+        *,
+        size: int,
+        core: int | None = None,
+        places: Sequence[Place] = (),
+    ) -> None:
+        members = [Member(f"member-{number}", place) for number, place in enumerate(places or [LOCAL] * size, 1)]
+        self.servers = [
             Etcd(folder, options, member=member, others=[other for other in members if other is not member], core=core)
             for member in members
         ]
         self._stack = ExitStack()
 
     def __enter__(self) -> Self:
-        for member in self.members:
+        for member in self.servers:
             self._stack.enter_context(member)
         return self
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
+        for member in self.servers:
+            member.kill()  # A leader that is asked to stop waits for seconds if it has no quorum.
         self._stack.close()
 
     def cpu_seconds(self) -> float:
         """The processor time that all members have used so far."""
-        return sum(member.cpu_seconds() for member in self.members)
+        return sum(member.cpu_seconds() for member in self.servers)
 
     def await_ready(self) -> None:
         """Wait until all members accept requests."""
-        for member in self.members:
+        for member in self.servers:
             member.await_ready()
 
     @property
     def url(self) -> str:
         """The addresses of all members in the load generator's format."""
-        return ",".join(member.url for member in self.members)
+        return ",".join(member.url for member in self.servers)
 
     @property
     def etcd_ports(self) -> list[int]:
         """The client ports of all members."""
-        return [member.port for member in self.members]
+        return [member.port for member in self.servers]
 
     def await_leader(self, *, after: int = -1, gone: Etcd | None = None) -> tuple[Etcd, int]:
         """Wait until all members except `gone` agree on a leader with a term above `after`. Return leader and term."""
-        running = [member for member in self.members if member is not gone]
+        running = [member for member in self.servers if member is not gone]
 
         def elected() -> tuple[Etcd, int] | None:
             seen = {(status.get("leader"), int(status.get("raftTerm", 0))) for status in map(Etcd.status, running)}
@@ -164,7 +184,7 @@ class EtcdCluster:
         Raises:
             BenchError: There is none.
         """
-        for member in self.members:
+        for member in self.servers:
             if member.leads():
                 return member
         raise BenchError("etcd has no leader")

@@ -5,31 +5,33 @@ Each side has three servers. Sixteen clients of etcd's library use the two follo
 Otherwise it would wait 7 s for a write that etcd has forwarded to the lost leader.
 
 Then the leader is killed, frozen, or stopped as in a rollout. The pause is the longest time between two acknowledged
-writes. etcd's election timeout is random, so one side of a pair is the median of several changes. The benchmark ends
+writes. etcd's election timeout is random, so a side's run can be the median of several changes. The benchmark ends
 with an error if a replica lacks an acknowledged write, or if it has refused a read.
 """
 
 import statistics
 import time
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from typing import Final
 
 from tests.bench.errors import BenchError
-from tests.bench.figures import Figure, Target, compare_pairs, longest_note
+from tests.bench.figures import Figure, Target, compare_sides, longest_note
 from tests.bench.group import Group
 from tests.bench.load import Observer
 from tests.bench.programs import Program
 from tests.bench.replica import Replica
+from tests.bench.rounds import ETCD, OURS, Runs
 from tests.bench.sides import Side, format_urls, run_sides
 from tests.bench.silence import Observation
 from tests.bench.site import Site
 from tests.support.replica.client import ReplicaClient
 
-PAIRS: Final = 3
+ROUNDS: Final = 3
 SIZE: Final = 3
 CONNECTIONS: Final = 16
-_BEFORE_SECONDS: Final = 1.5
+_BEFORE_SECONDS: Final = 0.5
+"""Followers report to the leader once a second, and no status shows it. That second passes during etcd's turn."""
 _AFTER_SECONDS: Final = 0.5
 
 
@@ -40,7 +42,7 @@ class Change:
     Attributes:
         name: Name of the figure.
         title: For the table.
-        times: How often it is measured on each side of a pair.
+        times: How often it is measured on each side of a round.
         bound_seconds: Target for the median pause of writes.
         remove: Removes the leader.
         bring_back: Lets the former leader serve again.
@@ -60,32 +62,32 @@ def _restart(leader: Program) -> None:
 
 
 CHANGES: Final = (
-    Change("failover-crash", "leader killed", 3, 0.6, Program.kill, _restart),
-    Change("failover-freeze", "leader frozen", 5, 2.0, Program.freeze, Program.thaw),
-    Change("failover-stop", "leader stopped by SIGTERM", 2, 0.5, Program.terminate, _restart),
+    Change("failover-crash", "leader killed", 1, 0.6, Program.kill, _restart),
+    Change("failover-freeze", "leader frozen", 2, 2.0, Program.freeze, Program.thaw),
+    Change("failover-stop", "leader stopped by SIGTERM", 3, 0.5, Program.terminate, _restart),
 )
 
 
 def measure(site: Site) -> Iterator[Figure]:
     """Yield the figures of changes of the leader."""
-    with run_sides(site, "failover", size=SIZE) as (etcd, group):
+    with run_sides(site, "failover", size=SIZE) as sides:
         for change in CHANGES:
-            site.say(f"{PAIRS * change.times} times: {change.title}")
-            ours, peers = [], []
-            for number in range(PAIRS * change.times):
-                prefix = f"{change.name}-{number}-"
-                ours.append(_observe(group, change, prefix))
-                peers.append(_observe(etcd, change, prefix))
-            yield compare_pauses(change, ours, peers)
+            site.say(f"{ROUNDS * change.times} times: {change.title}")
+            pauses: dict[str, list[float]] = {name: [] for name in sides}
+            for number in range(ROUNDS * change.times):
+                for name, side in sides.items():
+                    pauses[name].append(_observe(side, change, f"{change.name}-{number}-"))
+            yield compare_pauses(change, pauses)
 
 
 def _observe(side: Side, change: Change, prefix: str) -> float:
     """Return the seconds of the pause of writes."""
     leader, term = side.await_leader()
-    servers = side.replicas if isinstance(side, Group) else side.members
-    survivors = {port: server for port, server in zip(side.etcd_ports, servers, strict=True) if server is not leader}
+    survivors = {
+        port: server for port, server in zip(side.etcd_ports, side.servers, strict=True) if server is not leader
+    }
     with Observer([format_urls([port]) for port in survivors], connections=CONNECTIONS, prefix=prefix) as observer:
-        time.sleep(_BEFORE_SECONDS)  # followers report to the leader once a second; no status shows it
+        time.sleep(_BEFORE_SECONDS)
         begin = time.time()
         change.remove(leader)
         side.await_leader(after=term, gone=leader)
@@ -120,16 +122,16 @@ def require_unharmed(observation: Observation, kept: Iterable[tuple[str, set[str
         raise BenchError(f"{observation.failed_reads} reads failed, the first with: {observation.first_failure}")
 
 
-def compare_pauses(change: Change, ours: Sequence[float], peers: Sequence[float]) -> Figure:
-    """Return the figure of one way to remove the leader, from the pauses of both sides in their order."""
-    parts = [slice(first, first + change.times) for first in range(0, len(ours), change.times)]
-    return compare_pairs(
-        [(statistics.median(peers[part]), statistics.median(ours[part])) for part in parts],
+def compare_pauses(change: Change, pauses: Runs[float]) -> Figure:
+    """Return the figure of one way to remove the leader, from the pauses of all sides in their order."""
+    parts = [slice(first, first + change.times) for first in range(0, len(pauses[OURS]), change.times)]
+    return compare_sides(
+        {side: [statistics.median(seconds[part]) for part in parts] for side, seconds in pauses.items()},
         name=change.name,
         title=f"{change.title}: no write acknowledged",
         unit="s",
-        our_note=longest_note(ours),
-        peers_note=longest_note(peers),
+        our_note=longest_note(pauses[OURS]),
+        peers_note=longest_note(pauses[ETCD]),
         target=Target("value", "at most", change.bound_seconds),
-        details={"all": ours, "peer_all": peers},
+        details=pauses,
     )

@@ -6,9 +6,13 @@ A missed target does not fail a benchmark. Only `--check` fails, if `unmet` retu
 import statistics
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Literal, TypeAlias
+from typing import Any, Final, Literal, TypeAlias
+
+from tests.bench.rounds import BASELINE, ETCD, OURS, Runs
 
 Detail: TypeAlias = float | int | str | Sequence[float]
+
+_TOLERANCE: Final = 0.05  # The table marks a figure that is worse than the baseline's by more than this share.
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +54,8 @@ class Figure:
         our_note: Text beside our figure in the table.
         peers_note: Text beside the peer's figure.
         our_runs: Our value in each run. The manual's tables are made of these.
-        peer_runs: The peer's value in each run, in the same order.
+        peer_runs: etcd's value in each run, in the same order.
+        baseline_runs: The same for the baseline.
         details: Further data for machines: percentiles, processor time, each pair.
     """
 
@@ -66,6 +71,7 @@ class Figure:
     peers_note: str = ""
     our_runs: Sequence[float] = ()
     peer_runs: Sequence[float] = ()
+    baseline_runs: Sequence[float] = ()
     details: Mapping[str, Detail] = field(default_factory=dict)
 
     @property
@@ -83,12 +89,13 @@ def summarize_runs(runs: Sequence[float], *, name: str, title: str, unit: str, *
     return Figure(name=name, title=title, unit=unit, ours=statistics.median(runs), our_runs=runs, **fields)
 
 
-def compare_pairs(pairs: Sequence[tuple[float, float]], *, name: str, title: str, unit: str, **fields: Any) -> Figure:
-    """Return a figure from pairs of etcd's value and ours. It has a ratio if all values are positive."""
-    peers, ours = zip(*pairs, strict=True)
-    ratio = paired_ratio(ours, peers) if min(*ours, *peers) > 0 else None
-    peer = {"peer": "etcd", "peers": statistics.median(peers), "peer_runs": peers, "ratio": ratio}
-    return summarize_runs(ours, name=name, title=title, unit=unit, **peer, **fields)
+def compare_sides(runs: Runs[float], *, peer: str = ETCD, **fields: Any) -> Figure:
+    """Return the figure of our runs, beside those of the side `peer` and of the baseline if they have run."""
+    ours = runs[OURS]
+    if peers := runs.get(peer):
+        ratio = paired_ratio(ours, peers) if min(*ours, *peers) > 0 else None
+        fields |= {"peer": peer, "peers": statistics.median(peers), "ratio": ratio}
+    return summarize_runs(ours, peer_runs=runs.get(ETCD, ()), baseline_runs=runs.get(BASELINE, ()), **fields)
 
 
 def paired_ratio(ours: Sequence[float], peers: Sequence[float]) -> float:
@@ -103,7 +110,7 @@ def unmet(figures: Iterable[Figure]) -> list[Figure]:
 
 def format_table(figures: Iterable[Figure]) -> str:
     """The figures as a table in Markdown."""
-    rows = [("measured", "SharedLogKV", "peer", "ratio", "target", "")]
+    rows = [("measured", "SharedLogKV", "peer", "ratio", "target", "", "baseline", "ratio to the baseline")]
     rows += [
         (
             figure.title,
@@ -114,11 +121,26 @@ def format_table(figures: Iterable[Figure]) -> str:
             "" if figure.ratio is None else f"{figure.ratio:.2f}",
             "" if figure.target is None else str(figure.target),
             {None: "", True: "met", False: "**missed**"}[figure.is_met],
+            *_format_baseline(figure),
         )
         for figure in figures
     ]
     lines = [f"| {' | '.join(row)} |" for row in rows]
-    return "\n".join([lines[0], "|---|---|---|---|---|---|", *lines[1:]])
+    return "\n".join([lines[0], "|---" * len(rows[0]) + "|", *lines[1:]])
+
+
+def _format_baseline(figure: Figure) -> tuple[str, str]:
+    """Return the baseline's median, and the median and the range of our ratios to it."""
+    ours, theirs = figure.our_runs, figure.baseline_runs
+    if not theirs:
+        return "", ""
+    median = f"{_number(statistics.median(theirs))} {figure.unit}"
+    if min(*ours, *theirs) <= 0:
+        return median, ""
+    ratios = [our / their for our, their in zip(ours, theirs, strict=True)]
+    ratio = statistics.median(ratios)
+    loss = 1 - ratio if figure.unit.startswith("/") else ratio - 1
+    return median, f"{ratio:.2f} ({min(ratios):.2f} to {max(ratios):.2f}){' **worse**' if loss > _TOLERANCE else ''}"
 
 
 def latency_note(p50_ms: float, p99_ms: float) -> str:

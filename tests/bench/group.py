@@ -7,7 +7,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Final, Self
 
-from tests.bench.programs import free_port
+from tests.bench.programs import LOCAL, Place, free_port
 from tests.bench.replica import Replica
 from tests.bench.site import Site
 from tests.support.replica.access import write_open_access_file
@@ -29,6 +29,7 @@ class Group:
         has_etcd_port: The replicas also serve etcd's API.
         access_file: It must have the user `admin` of the tests. By default, the store is open.
         options: Further options of the replicas.
+        places: The place of each replica. The first replica then starts alone, so that it is elected.
 
     Attributes:
         replicas: The processes.
@@ -47,36 +48,50 @@ class Group:
         has_etcd_port: bool = False,
         access_file: Path | None = None,
         options: Sequence[str] = (),
+        places: Sequence[Place] = (),
     ) -> None:
         self._secret_file = site.folder / f"{name}.secret"
         self._secret_file.write_text(secrets.token_urlsafe(32))
         access_file = access_file or write_open_access_file(site.folder / f"{name}.access.json")
         self._site, self._topic, self._name, self._core = site, topic, name, core
+        self._program, self._has_places = program, bool(places)
         self._options = ["--access-file", str(access_file), *options]
         self.etcd_ports = [free_port() for _ in range(size)] if has_etcd_port else []
         etcd = [[f"--etcd-port={port}"] for port in self.etcd_ports] or [[]] * size
         self.replicas = [
-            self.build_replica(str(number), program=program, options=etcd[number - 1]) for number in range(1, size + 1)
+            self.build_replica(str(number), options=etcd[number - 1], place=place)
+            for number, place in enumerate(places or [LOCAL] * size, 1)
         ]
         self._stack = ExitStack()
 
-    def build_replica(
-        self, suffix: str, *, program: Sequence[str] | None = None, options: Sequence[str] = ()
-    ) -> Replica:
+    def build_replica(self, suffix: str, *, options: Sequence[str] = (), place: Place = LOCAL) -> Replica:
         """Return a replica of this store that is not started yet. It is not added to `replicas`."""
-        options = [*self._options, *_peer_options(str(self._secret_file)), *options]
+        options = [*self._options, *_peer_options(str(self._secret_file), place.host), *options]
         name = f"{self._name}-{suffix}"
-        return Replica(self._site, self._topic, name=name, options=options, core=self._core, program=program)
+        return Replica(
+            self._site, self._topic, name=name, options=options, core=self._core, program=self._program, place=place
+        )
 
     def __enter__(self) -> Self:
-        for replica in self.replicas:
-            self._stack.enter_context(replica)
+        first, *others = self.replicas
+        with ExitStack() as stack:
+            stack.enter_context(first)
+            if self._has_places:
+                first.await_leading()
+            for replica in others:
+                stack.enter_context(replica)
+            self._stack = stack.pop_all()
         return self
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         self._stack.close()
+
+    @property
+    def servers(self) -> list[Replica]:
+        """The replicas, under the name that all sides share."""
+        return self.replicas
 
     @property
     def url(self) -> str:
@@ -119,7 +134,7 @@ class Group:
         return [replica for replica in self.replicas if replica is not leader]
 
 
-def _peer_options(secret_file: str) -> list[str]:
+def _peer_options(secret_file: str, host: str) -> list[str]:
     port = str(free_port())
-    address = ["--peer-port", port, "--peer-address", f"127.0.0.1:{port}"]
+    address = ["--peer-port", port, "--peer-address", f"{host}:{port}"]
     return ["--write-mode", "Leader", "--peer-secret-file", secret_file, *address]

@@ -8,6 +8,7 @@ from typing import Final
 from tests.bench import load
 from tests.bench.etcd import EtcdCluster
 from tests.bench.figures import Figure, Target
+from tests.bench.filling import share_million_keys
 from tests.bench.group import Group
 from tests.bench.site import KEYS, Site
 
@@ -27,11 +28,11 @@ def measure(site: Site) -> Iterator[Figure]:
         etcd.await_ready()
         load.fill(etcd.leader().url, keys=KEYS)
         sides: dict[str, EtcdCluster | Group] = {"etcd": etcd}
-        for name, program in {"ours": site.program, "baseline": site.baseline}.items():
-            if program is not None:
-                topic = site.create_filled_topic(keys=KEYS, copies=1)
-                sides[name] = Group(site, topic, name=f"idle-{name}", size=SIZE, program=program, has_etcd_port=True)
-                stack.enter_context(sides[name]).await_ready()
+        for name, topic in share_million_keys(site).items():
+            sides[name] = Group(
+                site, topic, name=f"idle-{name}", size=SIZE, program=site.builds[name], has_etcd_port=True
+            )
+            stack.enter_context(sides[name]).await_ready()
         site.say(f"{IDLE_SECONDS:.0f} s without a request")
         time.sleep(_SETTLE_SECONDS)
         before = {name: side.cpu_seconds() for name, side in sides.items()}

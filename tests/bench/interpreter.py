@@ -1,13 +1,15 @@
-"""Starts a checkout's compiled replica with the image's Python.
+"""Starts a checkout's compiled replica and its command with the image's Python.
 
 The image has Debian's Python, which is optimized with profiles. A Python from pyenv is not, and needs up to a quarter
 more processor time for the same replica.
 """
 
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
+_MODULE: Final = "sharedlogkv_replica"
 _NAME: Final = f"python{sys.version_info.major}.{sys.version_info.minor}"
 _DEBIAN_PYTHON: Final = Path("/usr/bin", _NAME)
 PYTHON: Final = _DEBIAN_PYTHON if _DEBIAN_PYTHON.exists() else Path(sys.executable)
@@ -15,14 +17,17 @@ PYTHON: Final = _DEBIAN_PYTHON if _DEBIAN_PYTHON.exists() else Path(sys.executab
 
 
 def build_replica_command(checkout: Path) -> list[str]:
-    """Return the words that start the compiled replica of a checkout with `PYTHON`."""
-    folders = ("build/compiled", "client", "server-common", f".venv/lib/{_NAME}/site-packages")
-    path = ":".join(str(checkout / folder) for folder in folders)
-    return [
-        "env",
-        f"PYTHONPATH={path}",
-        str(PYTHON),
-        "-S",
-        "-m",
-        "sharedlogkv_replica",
-    ]  # -S: no packages of the system
+    """Return the words that start the compiled replica of a checkout with `PYTHON`.
+
+    A checkout without a `.venv` gets the dependencies of this process.
+    """
+    venv = checkout / ".venv" if (checkout / ".venv").exists() else Path(sys.prefix)
+    folders = [checkout / folder for folder in ("build/compiled", "client", "server-common")]
+    path = ":".join(map(str, [*folders, venv / f"lib/{_NAME}/site-packages"]))
+    return ["env", f"PYTHONPATH={path}", str(PYTHON), "-S", "-m", _MODULE]  # -S: no packages of the system
+
+
+def build_slkv_command(replica_command: Sequence[str]) -> list[str]:
+    """Return the words that start `slkv` from the same checkout or installation as a replica."""
+    *words, last = replica_command
+    return [*words, "sharedlogkv.cli" if last == _MODULE else str(Path(last).with_name("slkv"))]

@@ -11,8 +11,9 @@ from types import TracebackType
 from typing import Any, Literal, Self, TypeAlias
 
 from tests.bench.errors import BenchError
-from tests.bench.figures import Figure, compare_pairs, latency_note, summarize_runs
+from tests.bench.figures import Figure, compare_sides, latency_note
 from tests.bench.programs import Program, pinned
+from tests.bench.rounds import ETCD, OURS, Runs, select
 from tests.bench.silence import Observation
 from tests.bench.site import KEYS, VALUE_BYTES
 from tests.support.go_program import build_go, cached
@@ -23,7 +24,7 @@ Operation: TypeAlias = Literal["put", "get", "get-linearizable", "transaction"]
 SOURCE = Path(__file__).with_name("go")
 PROGRAM = cached("sharedlogkv-bench/load")
 WARM_UP_SECONDS = 1.0  # the clients run for this time before they measure
-_FILL_SECONDS = 300.0
+_FILL_SECONDS = 1800.0
 _FINISH_SECONDS = 40.0  # longer than the load generator's request timeout of 30 s
 
 
@@ -81,17 +82,19 @@ def drive(
     core: int | None = None,
     warm_up_seconds: float = WARM_UP_SECONDS,
     token: str = "",
+    rate: int = 0,
 ) -> Load:
     """Keep `depth` requests in flight on each connection. Comma-separated targets share the connections.
 
-    With a `core`, the load generator stays on that processor.
+    With a `core`, the load generator stays on that processor. With a `rate`, it sends so many requests a second at
+    random times, and does not wait for answers. That needs etcd's API.
 
     Raises:
         BenchError: A request failed, so the measurement is invalid.
     """
     size = ["-connections", str(connections), "-depth", str(depth), "-seconds", str(seconds), "-keys", str(keys)]
     report = _run(
-        ["-target", url, "-operation", operation, "-token", token, *size],
+        ["-target", url, "-operation", operation, "-token", token, "-random-rate", str(rate), *size],
         timeout_seconds=seconds + 60,
         core=core,
         warm_up_seconds=warm_up_seconds,
@@ -108,7 +111,14 @@ def drive(
 
 
 def measure_delivery(
-    url: str, watched_url: str, watched: Program, *, watchers: int, rate: int, seconds: float
+    url: str,
+    watched_url: str,
+    watched: Program,
+    *,
+    watchers: int,
+    rate: int,
+    seconds: float,
+    warm_up_seconds: float = WARM_UP_SECONDS,
 ) -> Delivery:
     """Write to `url` at a steady rate a second, while watchers follow the keys at another server.
 
@@ -116,7 +126,7 @@ def measure_delivery(
         BenchError: A watch was refused or a write failed. The load generator has printed the reason.
     """
     size = ["-connections", str(watchers), "-rate", str(rate), "-seconds", str(seconds)]
-    command = _command(["-target", url, "-other", watched_url, "-operation", "watch", *size], WARM_UP_SECONDS)
+    command = _command(["-target", url, "-other", watched_url, "-operation", "watch", *size], warm_up_seconds)
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
 
         def await_line(line: str) -> tuple[float, float]:
@@ -140,7 +150,7 @@ def measure_delivery(
 
 
 def fill(url: str, *, keys: int) -> None:
-    """Fill etcd with keys, a hundred in each transaction."""
+    """Put keys in ascending order through etcd's API, a hundred in each transaction."""
     _run(["-target", url, "-operation", "fill", "-keys", str(keys)], timeout_seconds=_FILL_SECONDS)
 
 
@@ -205,24 +215,22 @@ def _run(
     return report
 
 
-def compare_loads(pairs: Sequence[tuple[Load, Load]], *, name: str, title: str) -> Figure:
-    """Return the figure for pairs of runs. The first run of each pair is etcd's."""
-    peers, ours = zip(*pairs, strict=True)
-    return compare_pairs(
-        [(peer.per_second, our.per_second) for peer, our in pairs],
+def compare_loads(runs: Runs[Load], *, name: str, title: str) -> Figure:
+    """Return the figure of the sides' rates."""
+    return compare_sides(
+        select(runs, lambda run: run.per_second),
         name=name,
         title=title,
         unit="/s",
-        our_note=_describe_latency(ours),
-        peers_note=_describe_latency(peers),
-        details={"our_client_cpu_us": _list_client_cpu_us(ours), "peer_client_cpu_us": _list_client_cpu_us(peers)},
+        our_note=_describe_latency(runs[OURS]),
+        peers_note=_describe_latency(runs[ETCD]) if ETCD in runs else "",
+        details={f"{side}_client_cpu_us": _list_client_cpu_us(loads) for side, loads in runs.items()},
     )
 
 
-def summarize_loads(runs: Sequence[Load], *, name: str, title: str) -> Figure:
-    """Return the figure for runs without a peer."""
-    rates = [run.per_second for run in runs]
-    return summarize_runs(rates, name=name, title=title, unit="/s", our_note=_describe_latency(runs))
+def compare_latencies(runs: Runs[Load], *, name: str, title: str) -> Figure:
+    """Return the figure of the sides' median latencies."""
+    return compare_sides(select(runs, lambda run: run.p50_ms), name=name, title=f"{title}: p50", unit="ms")
 
 
 def _describe_latency(runs: Sequence[Load]) -> str:

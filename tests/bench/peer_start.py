@@ -1,7 +1,7 @@
 """The start of one more replica beside running ones.
 
-The peers are a replica of the baseline, which replays, and a fourth member that joins an etcd of three. Each time runs
-from the start of the process. A replica's time ends when it is Ready.
+A replica joins two replicas of its own build, and a fourth member joins an etcd of three. Each time runs from the start
+of the process. A replica's time ends when it is Ready.
 
 etcd's time ends as soon as the member has loaded its snapshot, although it serves only later. A new member announces
 itself by a Raft request. If the snapshot already contains that request, the member waits until it times out after 7 s.
@@ -11,14 +11,17 @@ import json
 import statistics
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
-from typing import Final
+from contextlib import ExitStack, contextmanager
+from typing import Final, NamedTuple
 
 from tests.bench import load
 from tests.bench.errors import BenchError
 from tests.bench.etcd import Etcd, EtcdCluster, Member
-from tests.bench.figures import Figure, Target, paired_ratio
+from tests.bench.figures import Figure, Target, compare_sides, paired_ratio
+from tests.bench.filling import create_filled_topic, share_million_keys
 from tests.bench.group import Group
+from tests.bench.rounds import ETCD, OURS, run_together
+from tests.bench.sides import format_urls
 from tests.bench.site import KEYS, Site
 from tests.bench.start import LARGE_KEYS
 from tests.support.replica.client import ReplicaClient
@@ -26,48 +29,69 @@ from tests.support.waiting import wait_until
 
 RUNS: Final = 3
 OVERWRITES: Final = 10
+CPU_KEYS: Final = 640_000
+TARGET: Final = Target("ratio", "at most", 1)
+CPU_TARGET: Final = Target("ratio", "at most", 0.5)
 _SETTLE_SECONDS: Final = 3.0
 """The leader learns of a new follower, or of its end, within this time. No status shows it."""
 _READY_SECONDS: Final = 900.0
-_POLL_SECONDS: Final = 0.02
+_POLL_SECONDS: Final = 0.05
+
+
+class Arrival(NamedTuple):
+    """The time and the processor time of a new replica until it is Ready."""
+
+    seconds: float
+    cpu_seconds: float
 
 
 def measure(site: Site) -> Iterator[Figure]:
-    """Yield the figures of a million keys."""
-    folder = site.folder / "peer-start"
+    """Yield the figure of a million keys."""
+    topics, folder = share_million_keys(site), site.folder / "peer-start"
     folder.mkdir()
-    site.say(f"filling a store and etcd with {KEYS:,} keys")
-    topic = site.create_filled_topic(keys=KEYS, copies=1)
-    with Group(site, topic, name="peer-start", size=2) as group, EtcdCluster(folder, size=3) as etcd:
-        group.await_ready()
-        etcd.await_ready()
+    with EtcdCluster(folder, size=3) as etcd, ExitStack() as stack:
+        stores = {
+            build: stack.enter_context(Group(site, topics[build], name=f"peer-start-{build}", size=2, program=program))
+            for build, program in site.builds.items()
+        }
+        run_together({ETCD: etcd, **stores}, lambda side: side.await_ready())
+        site.say(f"filling etcd with {KEYS:,} keys")
         load.fill(etcd.leader().url, keys=KEYS)
-        site.say(f"{RUNS} times: one more replica, and one more member")
-        ours, members, replays = [], [], []
+        site.say(f"{RUNS} rounds: one more server")
+        runs: dict[str, list[float]] = {name: [] for name in (*stores, ETCD)}
+        for _ in range(RUNS):  # in a fixed order, so that each side settles during the turns of the others
+            for build, store in stores.items():
+                runs[build].append(_start(store, "peer").seconds)
+            runs[ETCD].append(_join(etcd, site))
+    yield compare_sides(runs, name="peer-start", title="one more server with 1M keys", unit="s", target=TARGET)
+
+
+def measure_cpu(site: Site) -> Iterator[Figure]:
+    """Yield the processor time of a start from a peer, against a replay of the same log from a file."""
+    options, replay = ["--log", str(site.folder / "peer-start-cpu.slkv")], "replay of a file"
+    with Group(site, "unused", name="peer-start-cpu", size=1, has_etcd_port=True, options=options) as store:
+        store.await_ready()
+        site.say(f"filling a store with {CPU_KEYS:,} keys")
+        load.fill(format_urls(store.etcd_ports), keys=CPU_KEYS)
+        site.say(f"{RUNS} rounds of starts")
+        runs: dict[str, list[float]] = {replay: [], OURS: []}
         for _ in range(RUNS):
-            ours.append(_start_from_peer(group))
-            members.append(_join(etcd, site))
-            if site.baseline:
-                with group.build_replica("baseline", program=site.baseline) as replica:
-                    replays.append(replica.await_ready())
-        title = "one more replica with 1M keys, until Ready"
-        yield _compare("peer-start", title, ours, "a fourth member of etcd", members, at_most=1)
-        if replays:
-            yield _compare("peer-start-baseline", title, ours, "baseline", replays, at_most=0.25)
+            runs[replay].append(_start(store, "log").cpu_seconds)
+            runs[OURS].append(_start_after_settling(store).cpu_seconds)
+    title = f"processor time of a start from a peer with {CPU_KEYS:,} keys"
+    yield compare_sides(runs, peer=replay, name="peer-start-cpu", title=title, unit="s", target=CPU_TARGET)
 
 
 def measure_large(site: Site) -> Iterator[Figure]:
     """Yield the start with ten times the records, and with ten times the keys, against a million keys."""
-    with _lone_leader(site, site.create_filled_topic(keys=KEYS, copies=1), name="small") as small:
+    with _lone_leader(site, create_filled_topic(site, keys=KEYS), name="small") as small:
         site.say(f"{RUNS} pairs of starts with {KEYS:,} keys, with and without {OVERWRITES} further writes of each key")
-        topic = site.create_filled_topic(keys=KEYS, copies=1)
-        for seed in range(OVERWRITES):
-            site.overwrite_keys(topic, keys=KEYS, seed=seed)
+        topic = create_filled_topic(site, keys=KEYS, times=1 + OVERWRITES)
         ours, peers = _time_pairs(site, topic, small)
         title = f"one more replica with 1M keys and {OVERWRITES}M retained writes"
         yield _compare("peer-start-retained", title, ours, "without them", peers, at_most=1.5)
         site.say(f"{RUNS} pairs of starts with {LARGE_KEYS:,} and {KEYS:,} keys")
-        ours, peers = _time_pairs(site, site.create_filled_topic(keys=LARGE_KEYS, copies=1), small)
+        ours, peers = _time_pairs(site, create_filled_topic(site, keys=LARGE_KEYS), small)
         yield _compare("peer-start-10m", "one more replica with 10M keys", ours, "1M keys", peers, at_most=11)
 
 
@@ -82,25 +106,24 @@ def _lone_leader(site: Site, topic: str, *, name: str) -> Iterator[Group]:
 def _time_pairs(site: Site, topic: str, small: Group) -> tuple[list[float], list[float]]:
     """Return the times of the starts on `topic`, and of those in `small` between them."""
     with _lone_leader(site, topic, name="large") as large:
-        pairs = [(_start_from_peer(large), _start_from_peer(small)) for _ in range(RUNS)]
+        pairs = [(_start_after_settling(large).seconds, _start_after_settling(small).seconds) for _ in range(RUNS)]
     return [ours for ours, _ in pairs], [peers for _, peers in pairs]
 
 
-def _start_from_peer(group: Group) -> float:
+def _start_after_settling(group: Group) -> Arrival:
     time.sleep(_SETTLE_SECONDS)
+    return _start(group, "peer")
+
+
+def _start(group: Group, source: str) -> Arrival:
     began_at = time.monotonic()
-    with group.build_replica("new") as replica:
-
-        def read_if_ready() -> dict | None:
-            replica.require_alive()
-            status = replica.status()
-            return status["start"] if status["ready"] else None
-
-        start = wait_until(read_if_ready, what="Ready", timeout_seconds=_READY_SECONDS, every_seconds=_POLL_SECONDS)
-        seconds = time.monotonic() - began_at
-    if start["source"] != "peer":
-        raise BenchError(f"the replica has not started from a peer: {start}")
-    return seconds
+    with group.build_replica("new", options=[f"--start-from={source}"]) as replica:
+        replica.await_ready(timeout_seconds=_READY_SECONDS, every_seconds=_POLL_SECONDS)
+        arrival = Arrival(time.monotonic() - began_at, replica.cpu_seconds())
+        start = replica.status()["start"]
+    if start["source"] != source:
+        raise BenchError(f"{replica.name} has not started from the {source}: {start}")
+    return arrival
 
 
 def _join(etcd: EtcdCluster, site: Site) -> float:
@@ -109,14 +132,14 @@ def _join(etcd: EtcdCluster, site: Site) -> float:
 
     def change(action: str, **fields: object) -> dict:
         def ask() -> dict | None:  # etcd refuses a change for some seconds after the last one
-            with ReplicaClient("127.0.0.1", etcd.members[0].port) as client:
+            with ReplicaClient("127.0.0.1", etcd.servers[0].port) as client:
                 reply = client.request("POST", f"/v3/cluster/member/{action}", body=json.dumps(fields).encode())
             return reply.json() if reply.status == 200 else None
 
         return wait_until(ask, what=f"etcd to {action} a member", timeout_seconds=60, every_seconds=0.5)
 
     member_id = change("add", peerURLs=[member.peer_url])["member"]["ID"]
-    others = [each.member for each in etcd.members]
+    others = [each.member for each in etcd.servers]
     options = ["--initial-cluster-state=existing", "--log-level=info"]
     began_at = time.monotonic()
     with Etcd(site.folder / "peer-start", options, member=member, others=others) as new:

@@ -18,6 +18,7 @@ from tests.bench.errors import BenchError
 from tests.support.waiting import wait_until
 
 _SERVER_PORTS = range(10_000, 32_768)  # below Linux's ephemeral ports
+_given_ports: set[int] = set()  # Their servers may not listen yet.
 
 SERVER_CORE = 0
 CLIENT_CORE = 1
@@ -64,6 +65,24 @@ class Usage:
     anonymous_bytes: int
 
 
+@dataclass(frozen=True, slots=True)
+class Place:
+    """The network in which a server runs; by default the benchmark's own.
+
+    Attributes:
+        host: The address at which the server listens.
+        launcher: Words before its command, which enter the network.
+        zone: The name of its zone, if it has one.
+    """
+
+    host: str = "127.0.0.1"
+    launcher: tuple[str, ...] = ()
+    zone: str = ""
+
+
+LOCAL = Place()
+
+
 class Program:
     """A program that runs while the context lasts; its output goes to a file.
 
@@ -100,6 +119,12 @@ class Program:
             self._process = subprocess.Popen(
                 self._command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=self._environ
             )
+
+    def pin(self, core: int) -> None:
+        """Keep all threads of the running program on one processor."""
+        for thread in Path(f"/proc/{self._running().pid}/task").iterdir():
+            with contextlib.suppress(ProcessLookupError):
+                os.sched_setaffinity(int(thread.name), {core})
 
     def kill(self) -> None:
         """Kill the program."""
@@ -214,7 +239,10 @@ def free_port() -> int:
         BenchError: None was found.
     """
     for port in random.sample(_SERVER_PORTS, 100):
+        if port in _given_ports:
+            continue
         with socket.socket() as probe, contextlib.suppress(OSError):
             probe.bind(("127.0.0.1", port))
+            _given_ports.add(port)
             return port
     raise BenchError("no port is free")

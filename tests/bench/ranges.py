@@ -16,15 +16,17 @@ from typing import Final
 from tests.bench import etcd_benchmark
 from tests.bench.errors import BenchError
 from tests.bench.etcd_benchmark import CONNECTIONS, VALUE_BYTES
-from tests.bench.figures import Figure, compare_pairs
+from tests.bench.figures import Figure, compare_sides
 from tests.bench.load import Load, compare_loads
 from tests.bench.programs import CLIENT_CORE, SERVER_CORE
-from tests.bench.sides import Side, list_ports, run_pairs, run_sides
+from tests.bench.rounds import run_rounds
+from tests.bench.sides import Side, Sides, list_ports, run_sides
 from tests.bench.site import Site
 from tests.support.replica.client import ReplicaClient
 
-RANGES: Final = {1: 3000, 1000: 20_000}
+RANGES: Final = {1: 700, 1000: 10_000}
 """The reads of one run, by the number of clients."""
+ROUNDS: Final = 5
 _KEY: Final = "greeting"
 
 
@@ -40,14 +42,14 @@ def measure(site: Site) -> Iterator[Figure]:
             yield _compare_cpu(site, sides, consistency)
 
 
-def _compare_rates(site: Site, sides: tuple[Side, Side], clients: int) -> Figure:
+def _compare_rates(site: Site, sides: Sides, clients: int) -> Figure:
     title = f"linearizable range, 3 servers, clients: {clients:,}"
     site.say(title)
-    pairs = run_pairs(sides, lambda side: _read(side, "linearizable", clients))
-    return compare_loads(pairs, name=f"range-3-{clients}", title=title)
+    runs = run_rounds(sides, lambda side: _read(side, "linearizable", clients), rounds=ROUNDS)
+    return compare_loads(runs, name=f"range-3-{clients}", title=title)
 
 
-def _compare_cpu(site: Site, sides: tuple[Side, Side], consistency: str) -> Figure:
+def _compare_cpu(site: Site, sides: Sides, consistency: str) -> Figure:
     title = f"{consistency} range, 1 server"
     site.say(title)
 
@@ -55,7 +57,8 @@ def _compare_cpu(site: Site, sides: tuple[Side, Side], consistency: str) -> Figu
         before = side.cpu_seconds()
         return _read(side, consistency, 1000, core=CLIENT_CORE).requests / (side.cpu_seconds() - before)
 
-    return compare_pairs(run_pairs(sides, run), name=f"range-{consistency}-cpu", title=title, unit="/CPU s")
+    runs = run_rounds(sides, run, rounds=ROUNDS)
+    return compare_sides(runs, name=f"range-{consistency}-cpu", title=title, unit="/CPU s")
 
 
 def _read(side: Side, consistency: str, clients: int, *, core: int | None = None) -> Load:
@@ -64,10 +67,10 @@ def _read(side: Side, consistency: str, clients: int, *, core: int | None = None
     return etcd_benchmark.run(list_ports(side)[::-1], arguments, results=RANGES[clients], core=core)
 
 
-def _put_key(sides: tuple[Side, Side]) -> None:
+def _put_key(sides: Sides) -> None:
     """Write the key that the ranges read. The benchmark program would not notice a missing key."""
     key, value = (base64.b64encode(part).decode() for part in (_KEY.encode(), b"x" * VALUE_BYTES))
-    for side in sides:
+    for side in sides.values():
         with ReplicaClient("127.0.0.1", side.etcd_ports[0]) as client:
             client.request("POST", "/v3/kv/put", body=json.dumps({"key": key, "value": value}).encode())
             found = client.request("POST", "/v3/kv/range", body=json.dumps({"key": key}).encode()).json()

@@ -4,7 +4,7 @@ import time
 from collections.abc import Sequence
 from typing import Any
 
-from tests.bench.programs import Program, free_port
+from tests.bench.programs import LOCAL, Place, Program, free_port
 from tests.bench.site import Site
 from tests.support.replica.access import ADMIN
 from tests.support.replica.client import ReplicaClient
@@ -23,6 +23,7 @@ class Replica(Program):
         core: The processor that it must stay on; None for any.
         options: Further options of the command line.
         program: The command that starts it; by default the site's.
+        place: Its network and zone.
     """
 
     def __init__(
@@ -34,10 +35,14 @@ class Replica(Program):
         core: int | None = None,
         options: Sequence[str] = (),
         program: Sequence[str] | None = None,
+        place: Place = LOCAL,
     ) -> None:
+        self.program = program or site.program
+        self.host = place.host
         self.port = free_port()
         self._admin_port = free_port()
-        command = [*(program or site.program), "--log", site.log_url(topic), "--host", "127.0.0.1", "--name", name]
+        command = [*place.launcher, *self.program, "--log", site.log_url(topic)]
+        command += ["--host", self.host, "--name", name, *(["--zone", place.zone] if place.zone else [])]
         ports = ["--http-port", str(self.port), "--admin-port", str(self._admin_port)]
         quick = ["--drain-seconds", "0", "--stop-seconds", "5"]
         super().__init__(name, [*command, *ports, *quick, *options], log=site.folder / f"{name}.log", core=core)
@@ -45,14 +50,14 @@ class Replica(Program):
     @property
     def url(self) -> str:
         """The URL of the data port."""
-        return f"http://127.0.0.1:{self.port}"
+        return f"http://{self.host}:{self.port}"
 
     def admin(self) -> ReplicaClient:
         """A client of the admin port."""
-        return ReplicaClient("127.0.0.1", self._admin_port, ADMIN)
+        return ReplicaClient(self.host, self._admin_port, ADMIN)
 
-    def await_ready(self, *, timeout_seconds: float = _READY_SECONDS) -> float:
-        """Wait until the replica is Ready, and return the seconds waited, to within 10 ms.
+    def await_ready(self, *, timeout_seconds: float = _READY_SECONDS, every_seconds: float = 0.01) -> float:
+        """Wait until the replica is Ready, and return the seconds waited, to within `every_seconds`.
 
         Raises:
             BenchError: The program ended.
@@ -64,8 +69,13 @@ class Replica(Program):
             with self.admin() as client:
                 return client.request("GET", "/readyz").status == 200
 
-        wait_until(ready, what=f"{self.name} to be Ready", timeout_seconds=timeout_seconds, every_seconds=0.01)
+        wait_until(ready, what=f"{self.name} to be Ready", timeout_seconds=timeout_seconds, every_seconds=every_seconds)
         return time.monotonic() - begin
+
+    def await_leading(self, *, timeout_seconds: float = _READY_SECONDS) -> None:
+        """Wait until the only replica of a store is Ready and leads."""
+        self.await_ready(timeout_seconds=timeout_seconds)
+        wait_until(lambda: self.status()["leader"]["leaseHolds"], what=f"{self.name} to lead", timeout_seconds=60)
 
     def status(self) -> dict[str, Any]:
         """The `/status` document."""

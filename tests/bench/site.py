@@ -1,19 +1,22 @@
-"""Resources that all benchmarks share: the Kafka cluster, filled topics, and a folder for the programs' files."""
+"""Resources that all benchmarks share: the Kafka cluster, its topics, and a folder for the programs' files."""
 
 import functools
 import itertools
 import random
-import time
 import uuid
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import Producer
+from confluent_kafka.admin import AdminClient, NewTopic
 
 from sharedlogkv_replica.log.base import REV_HEADER
 from tests.bench.errors import BenchError
-from tests.support.log.kafka import KafkaCluster
+from tests.bench.rounds import BASELINE, OURS
+from tests.support.log.kafka import ANSWER_SECONDS, KafkaCluster
+from tests.support.waiting import wait_until
 
 KEYS: Final = 1_000_000
 VALUE_BYTES: Final = 100
@@ -32,8 +35,6 @@ TOPIC_CONFIG: Final = {
 _TOMBSTONE_SHARE: Final = 0.1
 _QUEUED_RECORDS: Final = 200_000
 _FLUSH_SECONDS: Final = 120.0
-_WARM_UP_SECONDS: Final = 40.0
-_WARM_UP_RECORDS: Final = 32
 
 
 def key_name(number: int) -> bytes:
@@ -48,6 +49,7 @@ class Site:
         python: The interpreter of the virtual environment that is measured.
         program: The command that starts a replica, without options.
         baseline: The same command for the replica of another checkout; None if none was named.
+        builds: Both commands, by the name of their side.
         folder: For logs and data of the programs; on the disk that the machine's temporary files are on.
         say: Prints a progress message.
     """
@@ -66,78 +68,63 @@ class Site:
         self.python = python
         self.program = program
         self.baseline = baseline
+        self.builds = {OURS: program} | ({BASELINE: baseline} if baseline else {})
         self.folder = folder
         self.say = say
         self._cluster = KafkaCluster(bootstrap_servers)
+        self._admin = AdminClient({"bootstrap.servers": bootstrap_servers, "log_level": 0})
         self._topics: list[str] = []
+
+    @functools.cached_property
+    def brokers(self) -> dict[int, tuple[str, int]]:
+        """The address of each broker, in the order of their ids."""
+        found = self._admin.list_topics(timeout=ANSWER_SECONDS).brokers
+        return {number: (found[number].host, found[number].port) for number in sorted(found)}
 
     def log_url(self, topic: str) -> str:
         """Return the topic's URL for the replica's option `--log`."""
         return f"kafka://{self.bootstrap_servers}/{topic}"
 
-    def create_topic(self, *, copies: int = 1, partitions: int = 1, config: Mapping[str, str] = TOPIC_CONFIG) -> str:
+    def create_topic(self, *, copies: int = 1, config: Mapping[str, str] = TOPIC_CONFIG) -> str:
         """Create an empty topic, and return its name. All its copies except one must be in sync.
 
-        The topic is deleted when the site is closed.
+        The first broker leads every topic, so only that broker needs a leader's warm-up. The topic is deleted when the
+        site is closed.
 
         Raises:
             BenchError: There are too few brokers.
         """
-        brokers = self._cluster.broker_count()
+        brokers = len(self.brokers)
         if brokers < copies:
             raise BenchError(f"{copies} brokers are needed, and there are {brokers}: name other measurements")
         topic = f"bench-{uuid.uuid4().hex[:12]}"
         in_sync = {"min.insync.replicas": str(max(1, copies - 1))}
-        self._cluster.create_topic(
-            topic, config={**config, **in_sync}, partitions=partitions, replication_factor=copies
-        )
+        new = NewTopic(topic, 1, replica_assignment=[list(self.brokers)[:copies]], config={**config, **in_sync})
+        self._admin.create_topics([new], operation_timeout=ANSWER_SECONDS)[topic].result()
         self._topics.append(topic)
+        wait_until(lambda: self._cluster.topic_id(topic), what=f"the new topic {topic}", timeout_seconds=ANSWER_SECONDS)
         return topic
 
-    def create_filled_topic(self, *, keys: int, copies: int, further: Iterable[tuple[bytes, bytes | None]] = ()) -> str:
-        """Create a topic with distinct keys of 20 bytes, values of 100 bytes and `further` records. Return its name."""
-        topic = self.create_topic(copies=copies)
+    @contextmanager
+    def new_topic(self, *, copies: int, config: Mapping[str, str] = TOPIC_CONFIG) -> Iterator[str]:
+        """Yield an empty topic, and delete it. Each idle partition slows down the fetches between brokers."""
+        topic = self.create_topic(copies=copies, config=config)
+        yield topic
+        self._cluster.delete_topic(topic)
+        self._topics.remove(topic)
+
+    def create_foreign_topic(self, *, keys: int, further: Iterable[tuple[bytes, bytes | None]] = ()) -> str:
+        """Return a topic that a plain producer has filled with distinct keys, and with `further` records."""
+        topic = self.create_topic()
         small = ((key_name(number), b"x" * VALUE_BYTES) for number in _shuffled(keys))
         self._fill(topic, ((key, value, False) for key, value in itertools.chain(small, further)))
         return topic
 
     def overwrite_keys(self, topic: str, *, keys: int, seed: int) -> None:
-        """Write each key of a filled topic again, in another order, with a value of 50 to 150 bytes."""
+        """Write each key of a foreign topic again, in another order, with a value of 50 to 150 bytes."""
         chance = random.Random(seed)
         numbers = chance.sample(range(keys), keys)
         self._fill(topic, ((key_name(number), b"y" * chance.randint(50, 150), False) for number in numbers))
-
-    def warm_up(self) -> None:
-        """Write and read small batches on all brokers, so that their JIT compilers finish before the measurements.
-
-        A broker in production has run for a long time. A new broker interprets or compiles much of its code during its
-        first tens of thousands of requests. Most measurements send fewer requests than that.
-        """
-        self.say(f"warming up the brokers for {_WARM_UP_SECONDS:.0f} s")
-        brokers = self._cluster.broker_count()
-        topic = self.create_topic(copies=min(3, brokers), partitions=brokers)  # each broker leads one partition
-        common = {"bootstrap.servers": self.bootstrap_servers, "log_level": 0}
-        small = {"linger.ms": 0, "batch.num.messages": _WARM_UP_RECORDS, "enable.idempotence": True}
-        producer = Producer(common | small)
-        consumer = Consumer(common | {"group.id": topic, "fetch.wait.max.ms": 100})
-        consumer.assign([TopicPartition(topic, partition, 0) for partition in range(brokers)])
-        end = time.monotonic() + _WARM_UP_SECONDS
-        partitions = itertools.cycle(range(brokers))
-        while time.monotonic() < end:
-            partition = next(partitions)
-            for _ in range(_WARM_UP_RECORDS):
-                producer.produce(topic, value=b"x" * VALUE_BYTES, key=key_name(0), partition=partition)
-            while len(producer) > 4 * _WARM_UP_RECORDS:
-                producer.poll(0.01)
-            consumer.consume(1000, 0)
-        producer.flush(_FLUSH_SECONDS)
-        consumer.close()
-
-    @functools.cached_property
-    def million_keys(self) -> str:
-        """A topic with `KEYS` keys of 20 bytes, each put once and in no order, with values of 100 bytes."""
-        self.say(f"filling a topic with {KEYS:,} keys")
-        return self.create_filled_topic(keys=KEYS, copies=1)
 
     @functools.cached_property
     def replay_records(self) -> str:

@@ -34,7 +34,7 @@ _LAG_BUCKET: Final = re.compile(rb'event_loop_lag_seconds_bucket\{le="(?:0\.02|\
 def measure(site: Site) -> list[Figure]:
     """Return a figure for each load."""
     site.say(f"filling a topic with {KEYS:,} small keys, {LARGE_KEYS:,} large ones and {LEASES:,} leases")
-    topic = site.create_filled_topic(keys=KEYS, copies=1, further=_further_records())
+    topic = site.create_foreign_topic(keys=KEYS, further=_further_records())
     certificate, secret = issue(None), site.folder / "stalls"
     mount_secret(secret, certificate.entries)
     options = ["--write-mode=Leader", f"--tls-certificate-file={secret}/tls.crt", f"--tls-key-file={secret}/tls.key"]

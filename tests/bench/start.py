@@ -1,6 +1,6 @@
 """The start of a replica: the time until it is Ready and can list its keys in order, and the longest stall until Ready.
 
-The keys are in random order, and the replica has its default settings. Older releases sort after they are Ready,
+The replica has its default settings. Older releases sort after they are Ready,
 so the clock stops at the first answered list.
 """
 
@@ -12,7 +12,9 @@ from typing import Final
 
 from tests.bench.errors import BenchError
 from tests.bench.figures import Figure, Target, paired_ratio
+from tests.bench.filling import create_filled_topic, share_million_keys
 from tests.bench.replica import Replica
+from tests.bench.rounds import OURS
 from tests.bench.site import KEYS, Site
 from tests.support.replica.client import ReplicaClient
 from tests.support.waiting import wait_until
@@ -36,7 +38,7 @@ class Start:
 
 def measure(site: Site) -> Iterator[Figure]:
     """Yield the figures of a million keys, and of ten million."""
-    topic = site.million_keys
+    topic = share_million_keys(site)[OURS]
     site.say(f"{RUNS} starts with {KEYS:,} keys")
     ours, peers = [], []
     for _ in range(RUNS):
@@ -55,8 +57,8 @@ def measure(site: Site) -> Iterator[Figure]:
         target=BASELINE_TARGET if peers else None,
         details={"all": ours, "peer_all": peers},
     )
-    site.say(f"filling a topic with {LARGE_KEYS:,} keys, and one start")
-    large = _start(site, site.create_filled_topic(keys=LARGE_KEYS, copies=1), site.program)
+    site.say(f"one start with {LARGE_KEYS:,} keys")
+    large = _start(site, create_filled_topic(site, keys=LARGE_KEYS), site.program)
     yield Figure(
         name="sorted-10m",
         title="the same with 10M keys",

@@ -9,19 +9,23 @@ from typing import Final
 from tests.bench import load
 from tests.bench.figures import Figure
 from tests.bench.load import Load, compare_loads
-from tests.bench.sides import Side, format_urls, run_pairs, run_sides
+from tests.bench.rounds import run_rounds
+from tests.bench.sides import Side, format_urls, run_sides
 from tests.bench.site import Site
 
 CONNECTIONS: Final = 64
-SECONDS: Final = 2.0
+ROUNDS: Final = 7
+SECONDS: Final = 1.0
 
 
 def measure(site: Site) -> list[Figure]:
     """Return the figure of transactions."""
     with run_sides(site, "transactions", size=3) as sides:
-        pairs = run_pairs(sides, _drive)
-    return [compare_loads(pairs, name="transaction", title=f"transaction, 3 servers, {CONNECTIONS} connections")]
+        runs = run_rounds(sides, _drive, rounds=ROUNDS)
+    return [compare_loads(runs, name="transaction", title=f"transaction, 3 servers, {CONNECTIONS} connections")]
 
 
 def _drive(side: Side) -> Load:
-    return load.drive(format_urls(side.etcd_ports), "transaction", connections=CONNECTIONS, seconds=SECONDS)
+    return load.drive(
+        format_urls(side.etcd_ports), "transaction", connections=CONNECTIONS, seconds=SECONDS, warm_up_seconds=0.2
+    )

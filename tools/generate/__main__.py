@@ -38,7 +38,7 @@ VERSION_PLACES: Final = {
 """The files that repeat the version, each with the pattern of the text before it."""
 
 PAGES_WITH_TABLES: Final = ("charts/sharedlogkv/README.md", "docs/operations.md")
-PAGES_WITH_FIGURES: Final = ("README.md", "docs/performance.md")
+PAGES_WITH_FIGURES: Final = ("README.md", "docs/concepts.md", "docs/performance.md")
 _BLOCKS: Final = {**TABLES, **runbook.BLOCKS, **performance.BLOCKS}
 _TABLE: Final = re.compile(r"^(<!-- generated: (.+?) -->\n).*?^(<!-- end -->)$", re.MULTILINE | re.DOTALL)
 

@@ -1,4 +1,4 @@
-"""The tables of docs/performance.md and the README, from the results of one run of `make bench`.
+"""The tables of docs/performance.md, docs/concepts.md and the README, from the results of one run of `make bench`.
 
 A value is the median of a side's runs. A side is better only if it was better in every pair of runs.
 """
@@ -48,6 +48,11 @@ SECTIONS: Final[Mapping[str, Sequence[Row]]] = {
         Row("put-1-1", "puts of 1 client on 1 server"),
         Row("transaction", "transactions of 64 clients on 3 servers"),
     ),
+    "zones": (
+        Row("zones-put-1", "median put of 1 client across zones"),
+        Row("zones-put-leader", "median of 100 puts a second across zones, at the leader"),
+        Row("zones-put-spread", "median of 100 puts a second across zones, at all servers"),
+    ),
     "reads": (
         Row("range-3-1000", "linearizable reads of 1,000 clients on 3 servers"),
         Row("range-3-1", "linearizable reads of 1 client at a follower"),
@@ -82,6 +87,8 @@ SECTIONS: Final[Mapping[str, Sequence[Row]]] = {
         Row("kubernetes-create", "Kubernetes objects created by 64 clients"),
         Row("kubernetes-write-p50", "median time of a Kubernetes write"),
         Row("kubernetes-write-p99", "p99 of a Kubernetes write"),
+        Row("kubernetes-light-write-p50", "median time of a Kubernetes write under light load"),
+        Row("kubernetes-light-write-p99", "p99 of a Kubernetes write under light load"),
         Row("kubernetes-start", "start of an API server with 10,000 objects"),
     ),
     "http": (
@@ -94,7 +101,14 @@ SECTIONS: Final[Mapping[str, Sequence[Row]]] = {
     "backups": (Row("backup", "`slkv backup` to a file"), Row("restore", "`slkv restore` into an empty store")),
 }
 _ROWS: Final = {row.figure: row for rows in SECTIONS.values() for row in rows}
-FIGURES: Final = tuple(_ROWS)
+FLOORS: Final = {
+    "1 broker, 1 server": ("append-1", "put-1-1-p50"),
+    "3 brokers, 3 servers": ("append-3", "put-3-1-p50"),
+    "3 zones, with round trips of 2 ms": ("zones-append", "zones-put-1"),
+}
+"""The figures of the bare append and of the put, by the label of their row."""
+_FAR_APPEND: Final = "zones-append-far"
+FIGURES: Final = tuple(dict.fromkeys([*_ROWS, *(name for names in FLOORS.values() for name in names), _FAR_APPEND]))
 HEADLINE: Final = (
     *("put-3-1000", "put-3-1", "range-3-1000"),
     *("failover-crash", "failover-freeze", "broker-loss"),
@@ -129,6 +143,27 @@ def format_section(name: str, results: Document) -> str:
     return format_table(("", _OURS, _ETCD, "Ratio", "Better"), rows)
 
 
+def format_floor(results: Document) -> str:
+    """Return the table of Kafka's bare append beside the puts of both sides."""
+    figures = results["figures"]
+    rows = [
+        (
+            label,
+            _format_median(figures[append], "our"),
+            *(_format_median(figures[put], side) for side in ("our", "peer")),
+        )
+        for label, (append, put) in FLOORS.items()
+        if append in figures and put in figures
+    ]
+    if not rows:
+        return "Not measured."
+    table = format_table(("Median time for 1 client", "Kafka's bare append", f"{_OURS}'s put", f"{_ETCD}'s put"), rows)
+    if _FAR_APPEND not in figures:
+        return table
+    far = _format_median(figures[_FAR_APPEND], "our")
+    return f"{table}\n\nFrom outside the zone of the partition's broker, the bare append takes {far}."
+
+
 def format_headline(results: Document) -> str:
     """Return the README's table, and a sentence with all rows of the page in which etcd is better."""
     figures = results["figures"]
@@ -138,7 +173,7 @@ def format_headline(results: Document) -> str:
         etcd = _format_median(figure, "peer") if figure["peer_runs"] else "needs no broker"
         better = find_better_side(figure) if figure["peer_runs"] else ""
         rows.append((_ROWS[name].label, _format_median(figure, "our"), etcd, better))
-    compared = [name for name in FIGURES if name in figures and figures[name]["peer_runs"]]
+    compared = [name for name in _ROWS if name in figures and figures[name]["peer_runs"]]
     lost = [_ROWS[name].label for name in compared if find_better_side(figures[name]) == _ETCD]
     sentence = f"etcd is better in {len(lost)} of the [{len(compared)} comparisons](docs/performance.md)"
     sentence += f": {'; '.join(lost)}." if lost else "."
@@ -190,6 +225,7 @@ def _fill(format_block: Callable[[Document], str]) -> str:
 
 BLOCKS: Final[Mapping[str, Callable[[], str]]] = {
     "headline": functools.partial(_fill, format_headline),
+    "floor": functools.partial(_fill, format_floor),
     "conditions": functools.partial(_fill, format_conditions),
     **{name: functools.partial(_fill, functools.partial(format_section, name)) for name in SECTIONS},
 }

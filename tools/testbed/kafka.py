@@ -64,12 +64,12 @@ def properties(number: int, *, brokers: int, data: Path) -> str:
     users = " ".join(f'user_{user}="{password}"' for user, password in layout.KAFKA_USERS.items())
     for_tests = f"""{FOR_FAULT_TESTS}
 # Tests of zones read from the nearest broker, with the settings of docs/production.md.
-broker.rack={layout.zone(number)}
 replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector
 replica.fetch.wait.max.ms=50
 """
     return f"""{common_properties(number, brokers=brokers, data=data)}{"" if _HAS_KAFKA_DEFAULTS else for_tests}
 # Addresses, logins and rights.
+broker.rack={layout.zone(number)}
 controller.quorum.voters={voters}
 listeners=PLAINTEXT://{me}:{plain},SASL_SSL://{me}:{sasl},SSL://{me}:{mutual},INTERNAL://{me}:9094,CONTROLLER://{me}:9095
 advertised.listeners=PLAINTEXT://{name}:{plain},SASL_SSL://{name}:{sasl},SSL://{name}:{mutual},INTERNAL://{me}:9094

@@ -31,6 +31,7 @@ type settings struct {
 	connections int
 	depth       int
 	rate        int
+	randomRate  int
 	seconds     float64
 	warmUp      float64
 	keys        int
@@ -67,6 +68,7 @@ func main() {
 	flag.StringVar(&s.operation, "operation", "put", "put, get, get-linearizable, transaction, fill, watch or observe")
 	flag.IntVar(&s.connections, "connections", 1, "connections; watch: watchers")
 	flag.IntVar(&s.rate, "rate", 50, "watch: writes a second")
+	flag.IntVar(&s.randomRate, "random-rate", 0, "requests a second at random times, over etcd's API; 0: each follows an answer")
 	flag.IntVar(&s.depth, "depth", 1, "requests under way on each connection; over HTTP, more than one are pipelined")
 	flag.Float64Var(&s.seconds, "seconds", 5, "how long is measured")
 	flag.Float64Var(&s.warmUp, "warm-up", 1, "seconds before that, not counted")
@@ -130,6 +132,9 @@ func measure(s settings) (report, error) {
 	if err := open(clients); err != nil {
 		return report{}, err
 	}
+	if s.randomRate > 0 {
+		return driveAtRandom(clients, s), nil
+	}
 	if warmUp := drive(clients, s, s.warmUp); warmUp.Errors > 0 {
 		return warmUp, nil
 	}
@@ -178,8 +183,33 @@ func drive(clients []client, s settings, seconds float64) report {
 	}
 	time.AfterFunc(time.Duration(seconds*float64(time.Second)), func() { stop.Store(true) })
 	workers.Wait()
-	elapsed := time.Since(begin).Seconds()
+	return summarize(latencies, failures, begin, cpu)
+}
 
+// driveAtRandom sends requests as independent users do (a Poisson process). The times are the same in each run.
+func driveAtRandom(clients []client, s settings) report {
+	var requests sync.WaitGroup
+	latencies := make([]time.Duration, int(s.seconds*float64(s.randomRate)))
+	failures := make([]error, len(latencies))
+	chance := rand.New(rand.NewPCG(0, 0))
+	cpu, begin := cpuSeconds(), time.Now()
+	due := begin
+	for i := range latencies {
+		due = due.Add(time.Duration(chance.ExpFloat64() * float64(time.Second) / float64(s.randomRate)))
+		time.Sleep(time.Until(due))
+		requests.Go(func() {
+			sent := time.Now()
+			failures[i] = clients[i%len(clients)].do(rand.IntN(s.keys))
+			latencies[i] = time.Since(sent)
+		})
+	}
+	requests.Wait()
+	return summarize([][]time.Duration{latencies}, failures, begin, cpu)
+}
+
+// summarize returns the report of a run that ends now. cpu is the processor time at its beginning.
+func summarize(latencies [][]time.Duration, failures []error, begin time.Time, cpu float64) report {
+	elapsed := time.Since(begin).Seconds()
 	p50, p99, count := quantiles(latencies...)
 	r := report{
 		Requests: count, Seconds: elapsed, PerSecond: float64(count) / elapsed,

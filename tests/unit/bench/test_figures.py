@@ -3,7 +3,8 @@
 import pytest
 
 from tests.bench.errors import BenchError
-from tests.bench.figures import Figure, Target, format_table, paired_ratio, unmet
+from tests.bench.figures import Figure, Target, compare_sides, format_table, paired_ratio, unmet
+from tests.bench.rounds import run_rounds
 from tests.bench.wrk import parse_report
 
 REPORT = """Running 4s test @ http://127.0.0.1:18080/
@@ -63,5 +64,24 @@ def test_only_missed_targets_are_held_against_us() -> None:
 
 def test_the_table_has_a_row_for_each_figure_and_says_what_was_missed() -> None:
     rows = format_table([figure(), figure(ours=1234.5, target=Target("value", "at most", 3.0))]).splitlines()
-    assert rows[2] == "| title | 2 ms |  |  |  |  |"
-    assert rows[3] == "| title | 1,234 ms |  |  | ≤ 3 | **missed** |"
+    assert rows[2] == "| title | 2 ms |  |  |  |  |  |  |"
+    assert rows[3] == "| title | 1,234 ms |  |  | ≤ 3 | **missed** |  |  |"
+
+
+@pytest.mark.parametrize(
+    ("unit", "ours", "cell"),
+    [
+        ("/s", [8, 10], "0.90 (0.80 to 1.00) **worse**"),
+        ("s", [8, 10], "0.90 (0.80 to 1.00)"),
+        ("s", [10, 12], "1.10 (1.00 to 1.20) **worse**"),
+        ("s", [-1, 10], ""),
+    ],
+)
+def test_the_table_marks_a_figure_that_is_worse_than_the_baseline(unit: str, ours: list[float], cell: str) -> None:
+    compared = compare_sides({"ours": ours, "baseline": [10, 10]}, name="name", title="title", unit=unit)
+    assert format_table([compared]).endswith(f"| 10 {unit} | {cell} |")
+
+
+def test_rounds_alternate_their_order_and_leave_out_the_warm_up() -> None:
+    turns = iter(range(9))
+    assert run_rounds(dict.fromkeys("abc", turns), next, rounds=2) == {"a": [5, 6], "b": [4, 7], "c": [3, 8]}

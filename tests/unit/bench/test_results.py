@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.bench.figures import compare_pairs, summarize_runs
+from tests.bench.figures import compare_sides, summarize_runs
 from tests.bench.results import Results
 from tools.generate import performance
 from tools.generate.__main__ import PAGES_WITH_FIGURES, fill_tables
@@ -14,7 +14,8 @@ CONDITIONS = {"date": "2000-01-01", "machine": "2 cores", "versions": "etcd 3", 
 
 
 def compare(name, unit, *pairs):
-    return compare_pairs(pairs, name=name, title=name, unit=unit)
+    etcd, ours = zip(*pairs, strict=True)
+    return compare_sides({"etcd": etcd, "ours": ours}, name=name, title=name, unit=unit)
 
 
 def publish(tmp_path, *figures):
@@ -74,6 +75,13 @@ def test_the_headline_also_names_the_rows_that_etcd_wins_outside_its_table(tmp_p
     assert ("alone" in table, "| 9.0 s | needs no broker |" in table) == (False, True)
     assert sentence.startswith("etcd is better in 1 of the [2 comparisons]")
     assert sentence.endswith(": start with a million keys alone.")
+
+
+def test_the_floor_stands_beside_both_puts_and_is_no_further_comparison(tmp_path):
+    append = summarize_runs([1.8], name="append-3", title="", unit="ms")
+    results = publish(tmp_path, append, compare("put-3-1-p50", "ms", (1.6, 4)), compare("put-3-1", "/s", (600, 250)))
+    assert performance.format_floor(results).splitlines()[2:] == ["| 3 brokers, 3 servers | 1.8 ms | 4.0 ms | 1.6 ms |"]
+    assert "1 of the [1 comparisons]" in performance.format_headline(results)
 
 
 @pytest.mark.parametrize("page", PAGES_WITH_FIGURES)

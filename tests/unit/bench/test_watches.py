@@ -20,10 +20,10 @@ GOOD = Delivery(
 
 
 def test_one_missing_event_in_one_run_is_counted_and_leaves_no_latency() -> None:
-    [missing] = fan_out_figures([(GOOD, GOOD), (GOOD, replace(GOOD, missing=1)), (GOOD, GOOD)])
+    [missing] = fan_out_figures({"etcd": [GOOD] * 3, "ours": [GOOD, replace(GOOD, missing=1), GOOD]})
     assert (missing.ours, missing.peers) == (1, 0)
 
 
 def test_the_latency_of_one_watcher_is_invalid_if_an_event_is_missing() -> None:
     with pytest.raises(BenchError, match="2 events did not reach"):
-        latency_figures([(GOOD, replace(GOOD, missing=2))])
+        latency_figures({"etcd": [GOOD], "ours": [replace(GOOD, missing=2)]})
