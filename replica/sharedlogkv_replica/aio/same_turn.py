@@ -37,15 +37,15 @@ class SameTurn:
 
     def __init__(self) -> None:
         self.callbacks: Final[list[Callable[[], object]]] = []
-        self._thread: Final = _find_thread()
+        self._thread_id: Final = _find_thread()
 
     def __enter__(self) -> None:
-        _blocks.setdefault(self._thread, self)
+        _blocks.setdefault(self._thread_id, self)
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        if _blocks[self._thread] is not self:
+        if _blocks[self._thread_id] is not self:
             return
         try:
             for callback in self.callbacks:  # also visits those that callbacks add
@@ -54,7 +54,7 @@ class SameTurn:
                 else:
                     asyncio.get_running_loop().call_soon(callback)
         finally:
-            del _blocks[self._thread]
+            del _blocks[self._thread_id]
 
 
 def _run(callback: Callable[[], object]) -> None:
