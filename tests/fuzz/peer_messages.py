@@ -25,6 +25,7 @@ from sharedlogkv_replica.errors import PeerRefused
 from sharedlogkv_replica.peers import messages
 from sharedlogkv_replica.peers.handshake import NONCE_BYTES, Challenge, ClientHandshake, Proof, Refusal
 from sharedlogkv_replica.peers.responses import result_of
+from sharedlogkv_replica.replication.leadership.leader import HandoverNotice
 from sharedlogkv_replica.replication.start.donor import SnapshotDonor
 from sharedlogkv_replica.replication.start.exchange import SnapshotOffer, SnapshotTerms
 from tests.support.log.memory import MemoryBroker
@@ -56,6 +57,7 @@ _FRAMES = [
     [messages.SnapshotRequest(SnapshotTerms((LAYOUT_VERSION,), "", START)), *[messages.PieceRequest()] * 8],
     [messages.SnapshotResponse(0, SnapshotOffer(Position(7), 1, 100)), messages.PieceResponse(1, b"piece")],
     [messages.WriteResponse(1, RequestMismatch()), messages.GoAway()],
+    [HandoverNotice(Term(1), "store-1", "10.0.0.7:8081"), HandoverNotice(Term(1), "store-1", resignation=b"{}")],
 ]
 SEEDS = [
     _CLIENT.hello,
@@ -112,5 +114,5 @@ def _check_client(payload: memoryview) -> None:
         raise AssertionError("the client has accepted a server that lacks the secret")
     with contextlib.suppress(PeerRefused):
         for response in messages.decode_responses(payload):
-            if not isinstance(response, messages.GoAway):
+            if not isinstance(response, (messages.GoAway, HandoverNotice)):
                 result_of(response)

@@ -43,6 +43,8 @@ Left out:
 - The election timer, the hints of the connection to the leader, and the checks before a claim. They only decide when a
   replica claims. Here, every replica may claim at any time, so every hint may be false. And a leader may give up at
   any time while a batch is in flight, so it may be wrong about being cut off from the log.
+- A prepared handover. Its epoch is raised early, which equals a `StartClaim` whose batch reaches the log late.
+  tests/property/test_election.py covers it, and also a resignation that bypasses the log.
 - Barriers. The offset of a barrier covers all writes, because the barrier is the last record of the log.
 - A change of the producer id, compaction, copied logs, and logs that lose records.
 - Restarts. A replica that has not applied any record yet acts like a restarted one.

@@ -184,16 +184,19 @@ async def pause(nemesis: Nemesis, victim: Replica) -> None:
 
 
 async def transfer(nemesis: Nemesis, victim: Replica) -> None:
-    """The victim is asked to hand the leadership over. It may refuse."""
-    successor = nemesis.chance.choice(nemesis.store.replicas)
+    """The victim is asked to hand the leadership over. It may refuse, or be asked again while its peer prepares."""
+    chance, broker = nemesis.chance, nemesis.store.broker
 
-    async def hand_over() -> None:
+    async def hand_over(successor: Replica) -> None:
         with suppress(ReplicaError):
             await victim.app.replica.transfer(successor.name)
 
     if victim.is_ready:
-        victim.process.create_task(hand_over())
+        broker.fences_at_once = chance.random() < 0.3
+        for successor in chance.choices(nemesis.store.replicas, k=chance.choice((1, 1, 2))):
+            victim.process.create_task(hand_over(successor))
         await nemesis.wait()
+        broker.fences_at_once = False
 
 
 async def stop_writes(nemesis: Nemesis, victim: Replica) -> None:

@@ -17,6 +17,7 @@ class Rare(enum.StrEnum):
 
     TWO_LEADERS = "two replicas believe that they lead"
     FAILED_CLAIM = "a claim fails"
+    PREPARED_HANDOVER = "a successor prepares its claim"
     CUT_OFF_LEADER = "a leader hands over because it is cut off"
 
     WRITTEN_WITHOUT_LEADER = "a forwarded write is in the log, and no leader can tell its client"
@@ -82,6 +83,7 @@ GOALS: Final = sorted({*Rare, *JUDGED, *DRAWN, *(fault.__name__ for fault in (*F
 
 _GIVEN_UP: Final = "a start from a peer was given up"
 _MESSAGES: Final = {
+    "prepared to become the leader": Rare.PREPARED_HANDOVER,
     "a claim failed": Rare.FAILED_CLAIM,
     "a standby reaches the log and this leader does not, so it hands over": Rare.CUT_OFF_LEADER,
     "most peers can't reach this leader, so it hands over": Rare.CUT_OFF_LEADER,

@@ -3,6 +3,7 @@
 import asyncio
 
 from tests.simulation.scenarios.scenario import find_roles, scenario
+from tests.support.log.memory import Fault
 
 HEARTBEATS = "slkv_replica_leader_heartbeats_total"
 
@@ -76,3 +77,15 @@ async def test_an_unreachable_leader_hands_over_and_then_reports_the_cause(store
     assert "different peer secrets" in warning["message"]
     assert await isolated.metric("slkv_replica_leader_unreachable")
     assert [(await peer.status())["warnings"] for peer in peers] == [[], []]
+
+
+@scenario(replicas=2, seeds=[1])
+async def test_writes_resume_as_soon_as_an_outage_ends_that_has_cost_the_leader_its_term(store):
+    leader, follower = await find_roles(store)
+    for seconds in (9.1, 11.7):  # Kafka replaces a lost broker within such times
+        store.broker.fault = Fault.UNREACHABLE
+        await asyncio.sleep(seconds)
+        assert not leader.has_term
+        store.broker.fault = None
+        async with asyncio.timeout(0.25):
+            assert await put(follower, b"%f" % seconds) == 204

@@ -21,6 +21,7 @@ CHECKING has the same purpose as Raft's pre-vote (Ongaro, section 9.6).
 **Transitions.** All other events leave the state unchanged. "Not eligible" means `EligibilityChanged(False)` or
 `StopRequested`. The election timeout grows with our rank among the standbys (`LeaderHistory.election_timeout_seconds`).
 Hints from the connection to the leader shorten it (`core/leadership/leader_hints.py`).
+A leader whose term has ended in an outage of the log has no such timeout (`_note_interruption`).
 
 | from | event or condition | to | effects |
 |---|---|---|---|

@@ -314,6 +314,8 @@ class ElectionDriver:
             self._is_stopping = True
             if not self.handover.successor:
                 self._begin_handover("", ResignationCause.INELIGIBLE)
+            self.check_eligibility()
+            self.report_to_leader()  # a rollout may stop the leader next
 
     def _begin_handover(self, named: str, cause: ResignationCause) -> None:
         """Let the `named` peer, or else the best standby, prepare. Then resign."""

@@ -21,6 +21,7 @@ from sharedlogkv.kafka.cluster.handshake import connect
 from sharedlogkv.kafka.cluster.link import Link
 from sharedlogkv.kafka.cluster.metadata import Metadata
 from sharedlogkv.kafka.cluster.partition import SLOW_ANSWER_SECONDS, SLOW_CONNECT_SECONDS, Leader, Partition, TopicError
+from sharedlogkv.kafka.cluster.retry_pause import FAILOVER_PAUSE_SECONDS
 from sharedlogkv.network.steps import STEP_SECONDS, Step, StepFailed
 
 T = TypeVar("T")
@@ -183,6 +184,7 @@ class Admin:
     ) -> T:
         """Repeat a query after each `ConnectionError`. `led_by` is given if only the partition's leader can answer."""
         began, pause_seconds = asyncio.get_running_loop().time(), FIRST_PAUSE_SECONDS
+        longest_seconds = LONGEST_PAUSE_SECONDS if led_by is None else FAILOVER_PAUSE_SECONDS  # a claim waits for it
         failure: ConnectionError | None = None
         with suppress(TimeoutError):
             async with self.progress.timeout(timeout_seconds or self._timeout_seconds):
@@ -195,7 +197,7 @@ class Admin:
                         _raise_if_lasting(error)
                         failure = error
                     await asyncio.sleep(REJECTION_PAUSE_SECONDS if is_rejection(failure) else pause_seconds)
-                    pause_seconds = min(2 * pause_seconds, LONGEST_PAUSE_SECONDS)
+                    pause_seconds = min(2 * pause_seconds, longest_seconds)
                 raise NoAnswer("the client was closed")
         if rejection := self.progress.find_rejection(since=began):
             raise ConnectionRejected(str(rejection)) from rejection

@@ -58,12 +58,13 @@ def test_the_end_is_awaited_while_the_leader_changes(cluster, code, lookups):
 
 
 @pytest.mark.parametrize("is_frozen", [False, True])
-def test_the_successor_of_a_lost_leader_is_asked_at_once_in_its_epoch(cluster, is_frozen):
+@pytest.mark.parametrize("seconds", [1.53, 4.43])
+def test_the_successor_of_a_lost_leader_is_asked_at_once_in_its_epoch(cluster, is_frozen, seconds):
     async def scenario(queries):
         await find_end(queries)
-        cluster.is_frozen, cluster.lost_at, cluster.elected_at = is_frozen, now(), now() + 1.5
+        cluster.is_frozen, cluster.lost_at, cluster.elected_at = is_frozen, now(), now() + seconds
         await find_end(queries)
-        assert now() < cluster.elected_at + 0.3
+        assert now() < cluster.elected_at + 0.06
 
     run(scenario)
     assert (cluster.offset_requests[0], cluster.offset_requests[-1]) == ((FIRST, 0), (SECOND, 1))
