@@ -103,6 +103,7 @@ COMPILED = (
     "core/writes/quota_ledger",
     "core/writes/record_writer",
     "core/writes/request_shares",
+    "core/writes/restore_planner",
     "core/writes/write_cost",
     "core/writes/write_mode",
     #
@@ -202,6 +203,7 @@ COMPILED = (
     "service/counters",
     "service/deletions",
     "service/guard",
+    "service/pages",
     "service/permissions",
     "service/reads",
     "service/refusal_brake",

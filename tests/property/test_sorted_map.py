@@ -60,7 +60,7 @@ def write_series(random: Random, target: SortedMap | BulkLoader, model: Model) -
 
 def check_reads(random: Random, actual: SortedMap, model: Model) -> None:
     items = sorted(model.items())
-    assert len(actual) == len(model)
+    assert (len(actual), actual.last_key()) == (len(model), max(model, default=b""))
     assert list(actual.scan_with_origins(b"", None)) == items
     assert all(actual.get_with_origin(key) == found and actual.get(key) == found[:2] for key, found in items)
     for _ in range(10):

@@ -11,8 +11,8 @@ import orjson
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.access.accounts import AccountsCopy
 from sharedlogkv_replica.http_api import leases, listing, read_options
-from sharedlogkv_replica.http_api.backup_items import RoleJson, UserJson, describe_lease, describe_whole_item
-from sharedlogkv_replica.http_api.items import JSON_TYPE, JsonObject, add_origin
+from sharedlogkv_replica.http_api.backup_items import RoleJson, UserJson, describe_lease
+from sharedlogkv_replica.http_api.items import JSON_TYPE, JsonObject, describe_backup_page
 from sharedlogkv_replica.http_api.read_pipeline import ReadPipeline
 from sharedlogkv_replica.http_api.state_headers import state_headers
 from sharedlogkv_replica.http_server.messages import NO_STORE, Answer, Request, Response
@@ -92,9 +92,7 @@ class BackupEndpoints:
         page = self._service.reads.list_keys(request, query)
         if isinstance(page, KeyPageQuery):
             return self._defer_keys(request, page)
-        items = [describe_whole_item(key, rev, value) for key, rev, value, _ in page.items]
-        document: JsonObject = {"revision": page.revision, "items": items}
-        document["origins"] = [add_origin({}, origin) for _, _, _, origin in page.items]
+        document: JsonObject = {"revision": page.revision, **describe_backup_page(page.items)}
         if page.last is not None:
             document["cursor"] = listing.encode_cursor(page.revision, page.last)
         return self._render(document)

@@ -9,25 +9,16 @@ from msgspec import UNSET, UnsetType
 from sharedlogkv_replica.core.access.accounts import PasswordHash, Role, RolePermission, User
 from sharedlogkv_replica.core.lease.lease_records import Lease
 from sharedlogkv_replica.core.records import NO_LEASE, TIME_LIMIT_MS, LeaseId
-from sharedlogkv_replica.core.revisions import FOREIGN_REV, join_rev, parse_rev
+from sharedlogkv_replica.core.revisions import FOREIGN_REV, join_rev
 from sharedlogkv_replica.core.writes.branches import Item
 from sharedlogkv_replica.core.writes.restores import SavedLease
-from sharedlogkv_replica.http_api.items import JsonObject, describe_item
+from sharedlogkv_replica.http_api.items import JsonObject
 from sharedlogkv_replica.http_api.lease_options import parse_lease_id
 from sharedlogkv_replica.http_server.problems import RequestRefused
 
 _Number: TypeAlias = Annotated[int, msgspec.Meta(ge=1, lt=10**18)]
 _EPOCH: Final = datetime.fromtimestamp(0, UTC)
-
-
-def describe_whole_item(key: bytes, rev: bytes, value: bytes) -> JsonObject:
-    """Return the item of a list, with `created` and `writes` if the key was written again after its creation."""
-    document = describe_item(key, rev, value)
-    if not rev.isdigit():
-        revision, created, writes = parse_rev(rev)
-        if (created, writes) != (revision, 1):
-            document["created"], document["writes"] = created, writes
-    return document
+_MILLISECOND: Final = timedelta(milliseconds=1)
 
 
 def describe_lease(lease_id: LeaseId, lease: Lease) -> JsonObject:
@@ -49,13 +40,6 @@ class ItemJson(msgspec.Struct, forbid_unknown_fields=True, rename="camel", gc=Fa
     time: Annotated[datetime, msgspec.Meta(tz=True)] | UnsetType = UNSET
     user: str = ""
 
-    def parse_origin(self) -> tuple[str, int]:
-        """Return the user, and the time in ms or 0. Raises `RequestRefused` if the time is out of range."""
-        time_ms = 0 if self.time is UNSET else (self.time - _EPOCH) // timedelta(milliseconds=1)
-        if not 0 <= time_ms < TIME_LIMIT_MS:
-            raise RequestRefused("bad-request", 'an item has a "time" before 1970 or after 9999')
-        return self.user, time_ms
-
     def parse(self) -> Item:
         """Return key, header `slkv-rev` and value. Raises `RequestRefused` if the members do not fit together."""
         lease_id = NO_LEASE if self.lease is UNSET else parse_lease_id(self.lease.encode())
@@ -64,6 +48,21 @@ class ItemJson(msgspec.Struct, forbid_unknown_fields=True, rename="camel", gc=Fa
             raise RequestRefused("bad-request", 'an item has a "created" above its "version"')
         rev = join_rev(self.version, created, self.writes, lease_id) if self.version else FOREIGN_REV
         return _choose(self.key, self.key_base64, "key"), rev, _choose(self.value, self.value_base64, "value")
+
+
+def parse_origins(items: tuple[ItemJson, ...]) -> tuple[tuple[str, int], ...]:
+    """Return the user of each item, and its time in ms or 0. Raises `RequestRefused` if a time is out of range."""
+    origins: list[tuple[str, int]] = []
+    time: datetime | UnsetType = UNSET
+    time_ms = 0
+    for item in items:
+        if item.time != time:  # neighbours are often written together
+            time = item.time
+            time_ms = 0 if time is UNSET else (time - _EPOCH) // _MILLISECOND
+            if not 0 <= time_ms < TIME_LIMIT_MS:
+                raise RequestRefused("bad-request", 'an item has a "time" before 1970 or after 9999')
+        origins.append((item.user, time_ms))
+    return tuple(origins)
 
 
 class LeaseJson(msgspec.Struct, forbid_unknown_fields=True, rename="camel", gc=False):

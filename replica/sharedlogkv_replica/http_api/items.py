@@ -1,10 +1,10 @@
-"""Keys and values as JSON, in lists, transactions and watches."""
+"""Keys and values as JSON, in lists, transactions, watches and backups."""
 
 import base64
 from typing import Final, TypeAlias
 
 from sharedlogkv_replica.core.packed_origins import NO_PACKED_ORIGIN, PackedOrigin, time_of, user_of
-from sharedlogkv_replica.core.revisions import lease_of, revision_of
+from sharedlogkv_replica.core.revisions import lease_of, parse_rev, revision_of
 from sharedlogkv_replica.core.times import format_time
 from sharedlogkv_replica.service.pages import PageItem
 
@@ -25,6 +25,16 @@ def describe_item(key: bytes, rev: bytes, value: bytes) -> JsonObject:
     return add_value(describe_key(key), rev, value)
 
 
+def describe_whole_item(key: bytes, rev: bytes, value: bytes) -> JsonObject:
+    """Return the item of a backup. It has `created` and `writes` if the key was written again after its creation."""
+    document = describe_item(key, rev, value)
+    if not rev.isdigit():
+        revision, created, writes = parse_rev(rev)
+        if created != revision or writes != 1:
+            document["created"], document["writes"] = created, writes
+    return document
+
+
 def describe_event(key: bytes, rev: bytes, value: bytes | None) -> JsonObject:
     """Return the object with `type` and `key`. For a put, it also has the members of `add_value`."""
     document: JsonObject = {"type": "delete" if value is None else "put"}
@@ -33,16 +43,28 @@ def describe_event(key: bytes, rev: bytes, value: bytes | None) -> JsonObject:
 
 
 def describe_page_items(items: list[PageItem]) -> list[JsonObject]:
-    """Return the items with `time` and `user`. Neighbours are often written together, and then share these texts."""
+    """Return the items with `time` and `user`."""
+    documents = [describe_item(key, rev, value) for key, rev, value, _ in items]
+    for index, members in enumerate(_describe_origins(items)):
+        documents[index].update(members)
+    return documents
+
+
+def describe_backup_page(items: list[PageItem]) -> JsonObject:
+    """Return the object with `items` and `origins`, as a line of a backup has them."""
+    documents = [describe_whole_item(key, rev, value) for key, rev, value, _ in items]
+    return {"items": documents, "origins": _describe_origins(items)}
+
+
+def _describe_origins(items: list[PageItem]) -> list[JsonObject]:
+    """Return `time` and `user` of each item. Neighbours are often written together, and then share one object."""
     documents: list[JsonObject] = []
     members: JsonObject = {}
     last_origin = NO_PACKED_ORIGIN
-    for key, rev, value, origin in items:
+    for _, _, _, origin in items:
         if origin != last_origin:
             last_origin, members = origin, add_origin({}, origin)
-        document = describe_item(key, rev, value)
-        document.update(members)
-        documents.append(document)
+        documents.append(members)
     return documents
 
 

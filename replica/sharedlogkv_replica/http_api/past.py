@@ -20,8 +20,8 @@ from sharedlogkv_replica.core.records import LogRecord, Revision
 from sharedlogkv_replica.core.times import format_time
 from sharedlogkv_replica.errors import printable
 from sharedlogkv_replica.http_api import listing, read_options
-from sharedlogkv_replica.http_api.backup_items import describe_lease, describe_whole_item
-from sharedlogkv_replica.http_api.items import JsonObject, add_origin, describe_key
+from sharedlogkv_replica.http_api.backup_items import describe_lease
+from sharedlogkv_replica.http_api.items import JsonObject, add_origin, describe_key, describe_whole_item
 from sharedlogkv_replica.http_api.read_pipeline import ReadPipeline
 from sharedlogkv_replica.http_api.scan_stream import Lines, ScanStream
 from sharedlogkv_replica.http_api.state_headers import state_headers

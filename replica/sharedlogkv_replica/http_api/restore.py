@@ -11,7 +11,7 @@ import orjson
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, Revision
 from sharedlogkv_replica.core.writes.account_changes import LoadAccounts
 from sharedlogkv_replica.core.writes.restores import BeginRestore, FinishRestore, LoadBackup, RestoreStep
-from sharedlogkv_replica.http_api.backup_items import ItemJson, LeaseJson, RoleJson, UserJson
+from sharedlogkv_replica.http_api.backup_items import ItemJson, LeaseJson, RoleJson, UserJson, parse_origins
 from sharedlogkv_replica.http_api.items import JSON_TYPE, JsonObject
 from sharedlogkv_replica.http_api.writes import WriteEndpoints
 from sharedlogkv_replica.http_server.messages import NO_STORE, Answer, PendingResponse, Request, Response
@@ -74,7 +74,7 @@ class LoadJson(msgspec.Struct, forbid_unknown_fields=True):
             {each.name: each.parse() for each in self.users},
         )
         accounts = LoadAccounts(roles, users) if roles or users else None
-        return LoadBackup(run, self.revision, leases, items, accounts, tuple(map(ItemJson.parse_origin, self.items)))
+        return LoadBackup(run, self.revision, leases, items, accounts, parse_origins(self.items))
 
 
 class FinishJson(msgspec.Struct, forbid_unknown_fields=True, rename="camel"):

@@ -119,6 +119,10 @@ class SortedMap:
             return None
         return key_at(block, blocks.first_entry_at(block))
 
+    def last_key(self) -> bytes:
+        """Return the highest key; empty if there is none."""
+        return key_at(blocks.unpack(self._groups[-1].blocks[-1])[-1], 0) if self._length else b""
+
     def count(self, start: bytes, end: bytes | None) -> int:
         """Return the number of keys that `scan` would yield. It visits the blocks of two groups at most."""
         if end is not None and end <= start:

@@ -36,6 +36,9 @@ follow the same log. A leader that counted less would accept more keys than they
 
 _KEY_MEMORY_BYTES: Final = 38  # approximate memory that this map takes for each key, beside the key and its value
 
+APPEND_RECORDS: Final = 500
+"""From this number of records on, `apply` packs whole blocks while each key is above all others, as in a restore."""
+
 LEASE_OVERHEAD_BYTES: Final = 600
 """Approximate memory that a lease takes, with its timer and its set of keys."""
 
@@ -171,8 +174,10 @@ class Store:
         grown = skipped = uncounted = 0
         origin, packed = NO_ORIGIN, NO_PACKED_ORIGIN
         reserved: list[LogRecord] = []
-        origin_list = list(origins)  # compiled code reads a list without a call
-        for at, (offset, key, value, header) in enumerate(list(records)):
+        record_list, origin_list = list(records), list(origins)  # compiled code reads a list without a call
+        last_key = data.last_key() if loader is None and len(record_list) >= APPEND_RECORDS else None
+        appended: list[bytes] = []
+        for at, (offset, key, value, header) in enumerate(record_list):
             if key is None or not is_user_key(key):
                 skipped += 1
                 self._apply_reserved((offset, key, value, header), reserved)
@@ -185,7 +190,13 @@ class Store:
             if origin_list and origin_list[at] is not origin:
                 origin = origin_list[at]
                 packed = pack_origin(origin)
-            if loader is None:
+            old: WithOrigin | None = None
+            if last_key is not None and value is not None and key > last_key:
+                last_key = key
+                appended.append(data.codec.encode(key, rev, value, packed))
+            elif loader is None:
+                last_key = None
+                self._append(appended)
                 old = data.pop(key) if value is None else data.put(key, rev, value, packed)
             else:  # the loader hashes only the entries that remain
                 old = loader.pop(key) if value is None else loader.put(key, rev, value, packed)
@@ -204,6 +215,7 @@ class Store:
                 grown += len(key) + len(value)
                 if lease_id := lease_of(rev):
                     leases.attach(lease_id, key)
+        self._append(appended)
         self.data_bytes += grown
         self.skipped_records += skipped
         self.records_without_rev += uncounted
@@ -211,6 +223,12 @@ class Store:
         assert self.data_bytes >= key_count > 0 or self.data_bytes == key_count == 0, "the size fits the keys"
         leases.assert_counts(key_count)
         return reserved
+
+    def _append(self, entries: list[bytes]) -> None:
+        """Move ascending entries to the end of the map."""
+        if entries:
+            self._map.extend(self._map.pack(entries))
+            entries.clear()
 
     def _apply_reserved(self, record: LogRecord, reserved: list[LogRecord]) -> None:
         """Apply a record without a user key. Add it to `reserved` if it is the store's own, and no lease."""
@@ -313,6 +331,10 @@ class Store:
     def scan_keys(self, start: bytes, end: bytes | None) -> Iterable[bytes]:
         """Return the keys of `scan` alone, which is faster."""
         return self._sorted().scan_keys(start, end)
+
+    def last_key(self) -> bytes:
+        """Return the highest key; empty if there is none."""
+        return self._sorted().last_key()
 
     def count(self, start: bytes, end: bytes | None) -> int:
         """Return the number of keys that `scan` would yield, without visiting them."""

@@ -82,10 +82,10 @@ class RecordWriter:
         """Delete a key. Raises `RecordTooLarge` or `TransactionTooLarge`."""
         self._write(key, None, NO_LEASE)
 
-    def restore(self, key: bytes, value: bytes, rev: bytes, *, user: str, time_ms: int) -> None:
-        """Write a key with the revision, the user and the time that it has in a backup."""
+    def restore(self, key: bytes, value: bytes, rev: bytes, *, user: str, time_ms: int, is_new: bool) -> None:
+        """Write a key with the revision, the user and the time that it has in a backup. `is_new` saves a look-up."""
         entry = Entry(key, value, rev, self._build_header(user), time_ms)
-        self._draft.write(entry, previous=self._draft.get_visible(key))
+        self._draft.write(entry, previous=None if is_new else self._draft.get_visible(key))
 
     def require_lease(self, lease_id: LeaseId, transaction: Transaction | None) -> Lease:
         """Return a lease. With `transaction=None`, it may belong to any user.

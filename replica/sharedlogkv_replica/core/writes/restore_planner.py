@@ -161,6 +161,7 @@ class RestorePlanner:
             self._load_accounts(step.accounts, restore)
         for lease in step.leases:
             draft.write_lease(lease.id, Lease(lease.ttl_seconds, lease.user, lease.ends_when_empty))
+        last_key = self._store.last_key()
         for (key, saved_rev, value), (user, time_ms) in zip(step.items, step.origins or _NO_ORIGINS, strict=False):
             if revision_of(saved_rev) > restore.backup_revision:
                 raise InvalidTransaction(f"the key {key[:80]!r} has a version above the backup's revision")
@@ -168,7 +169,9 @@ class RestorePlanner:
             if lease_id and draft.get_lease(lease_id) is None:
                 draft.write_lease(lease_id, _ENDED_LEASE)
             rev = join_rev(self.revision, self.revision, 1, NO_LEASE) if saved_rev == FOREIGN_REV else saved_rev
-            self._writer.restore(key, value, rev, user=user, time_ms=time_ms)
+            if is_new := key > last_key:
+                last_key = key
+            self._writer.restore(key, value, rev, user=user, time_ms=time_ms, is_new=is_new)
 
     def _load_accounts(self, saved: LoadAccounts, restore: Restore) -> None:
         roles = {name: role for name, role in saved.roles.items() if name not in self._accounts.roles}
