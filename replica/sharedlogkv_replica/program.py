@@ -89,6 +89,7 @@ async def _import_when_ready(app: App, names: Sequence[str]) -> None:
 def run_event_loop(main: Coroutine[None, None, None], *, on_signal: Callable[[], None]) -> None:
     """Run `main` in a process that is tuned for a replica. Call `on_signal` for each SIGTERM and SIGINT."""
     _raise_file_limit()
+    gc.freeze()  # so the collection before a replay skips the modules
     gc.set_threshold(GARBAGE_OBJECTS, 20, 20)
     uvloop.run(_handle_signals(main, on_signal))
 

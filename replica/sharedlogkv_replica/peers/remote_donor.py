@@ -1,7 +1,7 @@
 """A donor on another replica, behind a connection of its own.
 
-The receiver asks for each piece, and keeps `OPEN_PIECES` requests open. So the donor makes pieces only as fast as they
-are loaded, and neither side buffers more than these.
+The receiver asks for each piece, and keeps up to `OPEN_PIECES` requests open. So the donor makes pieces only as fast as
+they are loaded, and neither side buffers more than these.
 """
 
 import asyncio
@@ -26,6 +26,8 @@ from sharedlogkv_replica.replication.start.exchange import Failure, SnapshotOffe
 
 OPEN_PIECES: Final = 8
 """These are 2 MiB, which allow 1 GB/s at a round trip of 2 ms."""
+ASKED_PIECES: Final = 3
+"""This many requests are sent together, which saves both sides system calls and turns of the loop."""
 
 _Response = TypeVar("_Response", SnapshotResponse, PieceResponse)
 
@@ -63,7 +65,8 @@ class RemoteDonor:
     async def next_piece(self) -> bytes | None:
         """See `DonorLink`."""
         response = await self._pieces.popleft()
-        self._ask_for_pieces()
+        if len(self._pieces) <= OPEN_PIECES - ASKED_PIECES:
+            self._ask_for_pieces()
         return self._expect(PieceResponse, response, Failure.INTERRUPTED).piece
 
     def close(self) -> None:

@@ -166,7 +166,7 @@ def test_a_donor_that_drops_its_map_sends_no_further_piece():
 @in_loop
 def test_small_keys_and_leases_are_divided_into_many_parts_and_progress_rises():
     log = LedLog()
-    log.put(range(4000), b"")
+    log.put(range(5500), b"")
     log.append([encode_lease(lease_id_of(number + 1), Lease(9, "", False)) for number in range(600)])
     pieces, new, shares = log.donor.take_snapshot(), SteppedState(log.broker), []
     sections = [section for section, _ in join_pieces(pieces)]

@@ -44,7 +44,7 @@ _PRESERVED_BYTES: Final = 38  # the same for the memory of a preserved key
 _ABSENT: Final = b""  # as the header of a preserved key: it did not exist, and its value is the next key, if any
 
 _BLOCK_WEIGHT: Final = 2048
-_PRESERVED_WEIGHT: Final = 512
+_PRESERVED_WEIGHT: Final = PART_BYTES // 256
 """A block and a preserved key fill a part as if they had at least this many bytes. So small keys make no part slow."""
 
 

@@ -31,8 +31,8 @@ LAYOUT_VERSION: Final = 2
 A new kind of record with a reserved key needs no new version (`reserved_records.py`).
 """
 
-PART_BYTES: Final = 128 << 10
-"""A section ends a part once it has this size."""
+PART_BYTES: Final = 208 << 10
+"""A section ends a part once it has this size. With its last block or chunk, the part usually fits one piece."""
 PART_LIMIT_BYTES: Final = 64 << 20
 
 _CHECKSUM_BYTES: Final = 8

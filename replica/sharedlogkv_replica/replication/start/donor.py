@@ -60,10 +60,12 @@ class Donation:
         problem: the reason why the donor has ended it; empty otherwise.
     """
 
-    def __init__(self, state: AppliedState, writer: SnapshotWriter, budget: MemoryBudget) -> None:
+    def __init__(
+        self, state: AppliedState, window: IdempotencyWindow, budget: MemoryBudget, terms: SnapshotTerms
+    ) -> None:
         self._state = state
         self._budget = budget
-        self._writer = writer
+        self._writer = SnapshotWriter(state, window, sends_blocks=terms.takes_blocks)
         self._asked_at = clock.monotonic()
         self.offer = SnapshotOffer(self._writer.position, len(state.store), self._writer.size_bytes)
         self.is_complete = False
@@ -190,8 +192,7 @@ class SnapshotDonor:
                 self.results[Result.REFUSED] += 1
                 logger.info("refused a snapshot", extra={"peer": peer, "detail": str(error)})
                 raise
-            writer = SnapshotWriter(self._state, self._window, sends_blocks=terms.takes_blocks)
-            donation = Donation(self._state, writer, self._budget)
+            donation = Donation(self._state, self._window, self._budget, terms)
             stack.callback(self._end_donation, peer, donation, clock.monotonic())
             yield donation
 

@@ -28,6 +28,8 @@ REPLAY_BYTES_PER_SECOND: Final = 5_000_000
 """A low estimate of the speed at which a replay fills the map."""
 MIN_REST_BYTES: Final = 64 * 1024
 """A snapshot may be larger than its estimate."""
+TURN_BYTES: Final = 768 << 10
+"""Pieces of this size are loaded between two measurements of the memory, and in one turn of the loop at most."""
 
 DIGEST_SECONDS: Final = 6.0
 """Time for the first digest after the snapshot. It is enough for a failover. A replay is the last resort."""
@@ -99,15 +101,19 @@ class Receiver:
             await asyncio.gather(first, return_exceptions=True)
 
     async def _load(self) -> None:
+        turn_end_bytes = 0
         try:
             with self._meter.no_garbage_collection():
                 while (piece := await self._next_piece()) is not None:
                     self._loader.add(piece)
                     self.received_bytes += len(piece)
                     self._progress.ratio = self._loader.progress
-                    self._check_costs()
-                    idle.note_activity()
-                    await asyncio.sleep(0)  # probes and metrics are answered meanwhile
+                    self._check_speed()
+                    if self.received_bytes >= turn_end_bytes or self._loader.is_complete:
+                        turn_end_bytes = self.received_bytes + TURN_BYTES
+                        self._check_memory()
+                        idle.note_activity()
+                        await asyncio.sleep(0)  # probes and metrics are answered meanwhile
                 self._loader.finish()
         except BadSnapshot as error:
             raise StartFailed(Failure.DAMAGED, f"its snapshot is damaged: {error}") from error
@@ -126,9 +132,11 @@ class Receiver:
         self._waited_seconds += clock.monotonic() - asked_at
         return piece
 
-    def _check_costs(self) -> None:
+    def _check_memory(self) -> None:
         if self._meter.measure(self._budget) >= Shortage.CRITICAL:
             raise StartFailed(Failure.MEMORY, "its snapshot does not fit the memory limit")
+
+    def _check_speed(self) -> None:
         if not self._loader.is_complete and is_too_slow(
             size_bytes=self.offer.size_bytes, received_bytes=self.received_bytes, waited_seconds=self._waited_seconds
         ):

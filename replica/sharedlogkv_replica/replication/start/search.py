@@ -17,7 +17,6 @@ import contextlib
 from typing import Final, NamedTuple
 
 from sharedlogkv_replica.aio import clock
-from sharedlogkv_replica.aio.tasks import start_task
 from sharedlogkv_replica.core.control_records import BATCH_HEADER_KEY, BatchHeader, decode_control_record
 from sharedlogkv_replica.core.digests import Donor
 from sharedlogkv_replica.core.records import Batch, Position
@@ -75,7 +74,7 @@ async def find_donors(log: SharedLog, *, log_id: str | None, beginning: Position
     batches = log.scan(max(beginning, Position(end - TAIL_OFFSETS)))
     loop = asyncio.get_running_loop()
     last_deadline = loop.time() + SEARCH_SECONDS
-    try:
+    async with contextlib.aclosing(batches):
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout_at(last_deadline) as timeout:
                 async for batch in batches:
@@ -88,6 +87,4 @@ async def find_donors(log: SharedLog, *, log_id: str | None, beginning: Position
                     if headers.named is not None or headers.has_no_digests or due_ms <= 0:
                         break
                     timeout.reschedule(min(last_deadline, loop.time() + min(due_ms, HEARTBEAT_MS) / 1000))
-    finally:
-        start_task(batches.aclose())  # a reader of Kafka takes a quarter of a second to end
     return headers.named or NamedDonors((), 0)
