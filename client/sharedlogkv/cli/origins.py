@@ -4,11 +4,18 @@ Earlier releases refuse to restore an item with these members, but ignore the li
 """
 
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from sharedlogkv.client.model import Json
 
 _MEMBERS: Final = ("time", "user")
+
+
+class Page(NamedTuple):
+    """A page of a list. `body` is the replica's JSON of `document`; it is empty if the command has built the page."""
+
+    document: Json
+    body: bytes = b""
 
 
 def split_origins(items: Sequence[Json]) -> Json:

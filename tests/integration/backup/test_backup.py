@@ -89,17 +89,17 @@ def test_a_backup_in_the_first_format_is_restored(start_store, slkv):
 
 @pytest.mark.parametrize("history_bytes", [1 << 20, 4096], ids=["from the history", "from the log"])
 def test_a_backup_has_one_revision_although_the_store_changes(start_store, slkv, tmp_path, monkeypatch, history_bytes):
-    source, add_page, rounds = start_store(history_bytes=history_bytes), BackupWriter.add_page, itertools.count()
+    source, copy, rounds = start_store(history_bytes=history_bytes), BackupWriter.copy_items, itertools.count()
     fill(source.url, 600)
     expected = read_contents(source.url)
 
-    def add_page_and_write(writer, kind, page):
-        add_page(writer, kind, page)
-        if kind == "items" and not next(rounds):
+    def copy_and_write(writer, page):
+        copy(writer, page)
+        if not next(rounds):
             change = f'{{"then":[{{"delete":"key/00005","prefix":true}},{{"put":"new","value":"{"x" * 5000}"}}]}}'
             urllib.request.urlopen(f"{source.url}/v1/txn", change.encode(), timeout=30).close()
 
-    monkeypatch.setattr(BackupWriter, "add_page", add_page_and_write)
+    monkeypatch.setattr(BackupWriter, "copy_items", copy_and_write)
     result = slkv(source.url, "backup", tmp_path / "backup")
     assert read_file(tmp_path / "backup") == expected != read_contents(source.url)
     assert ("reading the log" in result.notes) == (history_bytes == 4096)
@@ -154,6 +154,7 @@ def test_a_backup_passes_through_a_pipe(start_store, output):
         (lambda _: b"SLKVLOG3 file-1", "is a store's log"),
         (lambda data: first_line(data) + b'{"items":' + b"[" * 100_000 + b"]" * 100_000 + b"}\n", "is damaged"),
         (lambda data: first_line(data) + b'{"items":[1]}\n', "is damaged"),
+        (lambda data: first_line(data) + b'{"items":[{}],"origins":[]}\n', "is damaged"),
     ],
 )
 def test_a_bad_file_is_refused_before_the_store_changes(start_store, slkv, tmp_path, change, message):

@@ -15,12 +15,13 @@ import io
 import json
 import zlib
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from typing import IO, Any, Final
 
 from sharedlogkv.cli.backup.header import ACCOUNTS_VERSION, FIRST_VERSION, FORMAT, Header
 from sharedlogkv.cli.errors import CommandFailed
 from sharedlogkv.cli.migration import snapshot_file
-from sharedlogkv.cli.origins import join_origins, split_origins
+from sharedlogkv.cli.origins import Page, join_origins, split_origins
 from sharedlogkv.client.model import Json
 
 HEAD_BYTES: Final = 16 << 10
@@ -45,6 +46,9 @@ class ForeignFile(NotABackup):
 class BackupWriter:
     """Passes the bytes of a backup to `write`. Add the pages in the order of the format.
 
+    A thread compresses each line while the caller fetches the next page. The caller's own thread calls `write`, so that
+    a signal ends the wait for a pipe or an upload.
+
     Attributes:
         totals: the number of entries so far, by the kind of their pages.
         size_bytes: the compressed size so far.
@@ -56,32 +60,55 @@ class BackupWriter:
         self._write = write
         self._compressor = zlib.compressobj(_COMPRESSION_LEVEL, wbits=_GZIP_WINDOW_BITS)
         self._digest = hashlib.sha256()
-        self._add_line(header.build_json())
+        self._thread = ThreadPoolExecutor(1)  # it ends with this object
+        self._compressed = self._thread.submit(self._compress, encode_json(header.build_json()) + b"\n")
 
     def add_page(self, kind: str, page: list[Json]) -> None:
         """Add a page of one of `Header.page_kinds`."""
         if page:
             self.totals[kind] += len(page)
-            self._add_line(split_origins(page) if kind == "items" else {kind: page})
+            self._add_line(encode_json(split_origins(page) if kind == "items" else {kind: page}) + b"\n")
+
+    def copy_items(self, page: Page) -> None:
+        """Add a page of items. If possible, it is not encoded again, which would take longer than all other work."""
+        if line := _cut_line(page):
+            self.totals["items"] += len(page.document["items"])
+            self._add_line(line)
+        else:
+            self.add_page("items", join_origins(page.document))
 
     def finish(self) -> None:
         """Write the last line. Without it, readers refuse the backup."""
-        self._add_line({"totals": self.totals, "sha256": self._digest.hexdigest()})
-        self._pass_on(self._compressor.flush())
+        self._pass_on(self._compressed.result())
+        line = encode_json({"totals": self.totals, "sha256": self._digest.hexdigest()}) + b"\n"
+        self._pass_on(self._compress(line) + self._compressor.flush())
 
-    def _add_line(self, document: Json) -> None:
-        line = encode_json(document) + b"\n"
+    def _add_line(self, line: bytes) -> None:
+        previous, self._compressed = self._compressed, self._thread.submit(self._compress, line)
+        self._pass_on(previous.result())
+
+    def _compress(self, line: bytes) -> bytes:
         self._digest.update(line)
-        self._pass_on(self._compressor.compress(line))
+        return self._compressor.compress(line)
 
     def _pass_on(self, data: bytes) -> None:
         self.size_bytes += len(data)
         self._write(data)
 
 
+def _cut_line(page: Page) -> bytes:
+    """Return the line with a page's `items` and `origins`; empty unless its body has them in the form of a line."""
+    document, body = page
+    if not document["items"] or not _are_parallel_objects(document["items"], document.get("origins")) or b"\n" in body:
+        return b""
+    others = {name: [] if name == "items" else member for name, member in document.items() if name != "origins"}
+    head, _, tail = encode_json(others).partition(b'"items":[]')
+    return b"{%b}\n" % body[len(head) : -len(tail)] if body.startswith(head) and body.endswith(tail) else b""
+
+
 def encode_json(document: object) -> bytes:
     """Return compact JSON in UTF-8."""
-    return json.dumps(document, ensure_ascii=False, separators=(",", ":")).encode()
+    return json.dumps(document, ensure_ascii=False, check_circular=False, separators=(",", ":")).encode()
 
 
 class BackupReader:
@@ -113,7 +140,7 @@ class BackupReader:
         """A digest of all lines so far."""
         return self._digest.hexdigest()
 
-    def read_pages(self) -> Iterator[tuple[str, list[Json]]]:
+    def read_pages(self, *, with_origins: bool = True) -> Iterator[tuple[str, list[Json]]]:
         """Yield each page with its kind. The pages are valid only if the iteration ends without an error."""
         while True:
             checksum = self.checksum
@@ -124,18 +151,12 @@ class BackupReader:
             if "sha256" in document:
                 break
             kind = next((kind for kind in self.totals if isinstance(document.get(kind), list)), None)
-            if kind is None or not all(isinstance(each, dict) for each in document[kind]):
+            if kind is None or not _are_parallel_objects(document[kind], document.get("origins", document[kind])):
                 raise self._build_error("is damaged: a line has an unknown form")
             self.totals[kind] += len(document[kind])
-            yield kind, self._read_items(document) if kind == "items" else document[kind]
+            yield kind, join_origins(document) if kind == "items" and with_origins else document[kind]
         if self._read_line(1) or (document["sha256"], document.get("totals")) != (checksum, self.totals):
             raise self._build_error("is damaged: its checksum is wrong")
-
-    def _read_items(self, page: Json) -> list[Json]:
-        try:
-            return join_origins(page)
-        except (TypeError, ValueError):
-            raise self._build_error("is damaged: a line has an unknown form") from None
 
     def _read_header(self) -> Header:
         line = self._read_line(_HEADER_LIMIT_BYTES)
@@ -174,6 +195,11 @@ class BackupReader:
         return NotABackup(f"{self._name} {problem}; use another backup, from the list of `slkv backups`")
 
 
+def _are_parallel_objects(entries: list[object], origins: object) -> bool:
+    """Return whether both are lists of the same number of JSON objects."""
+    return isinstance(origins, list) and len(entries) == len(origins) and {*map(type, entries + origins)} <= {dict}
+
+
 def _advise(line: bytes) -> str:
     """Return the remedy for a file that begins with `line`, after gzip was undone."""
     if line.startswith(b"SLKVLOG"):
@@ -195,5 +221,5 @@ def parse_first_items(head: bytes) -> list[Json]:
 
     It raises the errors of `BackupReader`.
     """
-    pages = BackupReader(io.BytesIO(head), "the backup").read_pages()
-    return next((list(split_origins(page)["items"]) for kind, page in pages if kind == "items"), [])
+    pages = BackupReader(io.BytesIO(head), "the backup").read_pages(with_origins=False)
+    return next((page for kind, page in pages if kind == "items"), [])

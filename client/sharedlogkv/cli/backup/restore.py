@@ -1,13 +1,15 @@
 """The command `restore`, and `--verify`. A backup is read twice: the store is changed only after it has passed."""
 
+import asyncio
 import base64
 import hashlib
 import math
 import os
 import re
 import secrets
+import time
 from argparse import Namespace
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import IO, Final, NamedTuple
@@ -33,6 +35,9 @@ from sharedlogkv.client.transport import Transport
 
 PART_BYTES: Final = 512 << 10
 """A larger page is sent in halves."""
+
+_OVERLAP_FRACTION: Final = 1 / 20
+"""A page that will take more than this fraction of the timeout is sent alone. It could make the next one time out."""
 
 _ACCOUNT_KINDS: Final = ("roles", "users")
 _UNKNOWN_ORIGIN: Final = re.compile("unknown field `(time|user)`")
@@ -106,10 +111,7 @@ async def restore_file(
             streams.note(f"the restore replaces {target.describe_content()}")
         try:
             with show_phase("restoring", summary.totals["items"]) as advance:
-                for kind, page in _join_pages(BackupReader(file, location)):
-                    if kind in summary.header.page_kinds:
-                        await run.load(kind, page)
-                    advance(len(page) if kind == "items" else 0)
+                await run.load(_join_pages(BackupReader(file, location)), advance)
             await run.finish(summary.totals["items"])
         except _ClosedByLogin:
             raise
@@ -155,7 +157,7 @@ def _verify(file: IO[bytes], location: str, *, item_limit_bytes: float = math.in
     reader = BackupReader(file, "the input" if location == STANDARD_STREAM else location)
     with show_phase("verifying", reader.header.expected_keys) as advance:
         line_start = reader.read_bytes
-        for kind, page in reader.read_pages():
+        for kind, page in reader.read_pages(with_origins=False):
             if kind == "items" and reader.read_bytes - line_start > item_limit_bytes:
                 _check_sizes(page, item_limit_bytes)
             has_root = has_root or (kind == "users" and any(map(_is_root, page)))
@@ -210,6 +212,7 @@ class _Run:
         self._enables_auth = header.accounts is not None and header.accounts.is_auth_enabled
         self._manages_users = True  # the store, after `begin`
         self._has_lost_origins = False
+        self._bytes_per_second = 0.0  # of the last step
         self._kept: dict[str, list[str]] = {kind: [] for kind in _ACCOUNT_KINDS}
         self._path = f"/v1/restores/{secrets.token_hex(8)}"
         self._revision = 0  # of the store, after `begin`
@@ -233,17 +236,40 @@ class _Run:
             raise CommandFailed(f"{problem}; upgrade it, or add --no-users", ExitStatus.CONDITION_FAILED) from error
         self._revision, self._manages_users = answer["revision"], answer.get("userManagement", True)
 
-    async def load(self, kind: str, page: Sequence[Json]) -> None:
+    async def load(self, pages: Iterable[tuple[str, list[Json]]], advance: Callable[[int], object]) -> None:
+        """Send all pages. The store writes one page of items while the next one is read and sent.
+
+        Items may arrive in any order, but only after their leases. Users need their roles.
+        """
+        loads: list[asyncio.Task[None]] = []
         try:
-            await self._load(kind, page)
+            for kind, page in pages:
+                if kind not in self._header.page_kinds:
+                    continue
+                body = self._encode({kind: page})
+                loads.append(asyncio.create_task(self._load_page(kind, page, body)))
+                is_quick = len(body) < self._bytes_per_second * self._transport.timeout_seconds * _OVERLAP_FRACTION
+                while len(loads) > (1 if kind == "items" and is_quick else 0):
+                    await loads[0]
+                    del loads[0]
+                advance(len(page) if kind == "items" else 0)
+            await asyncio.gather(*loads)
+        finally:
+            for load in loads:
+                load.cancel()
+            await asyncio.gather(*loads, return_exceptions=True)
+
+    async def _load_page(self, kind: str, page: Sequence[Json], body: bytes) -> None:
+        try:
+            await self._load(kind, page, body)
         except Refused as error:
             if error.code != "bad-request" or not _UNKNOWN_ORIGIN.search(str(error)):
                 raise
             self._has_lost_origins = True
             await self._load(kind, split_origins(page)["items"])
 
-    async def _load(self, kind: str, page: Sequence[Json]) -> None:
-        body = self._encode({kind: page})
+    async def _load(self, kind: str, page: Sequence[Json], body: bytes = b"") -> None:
+        body = body or self._encode({kind: page})
         if len(page) <= 1:
             is_large = kind == "items" and len(body) > PART_BYTES
             await self._send("load", self._encode({kind: [_with_base64_value(page[0])]}) if is_large else body)
@@ -288,7 +314,9 @@ class _Run:
 
     async def _send(self, step: str, body: bytes) -> Json:
         request = Request("POST", f"{self._path}/{step}", headers={"Content-Type": "application/json"}, body=body)
+        began = time.monotonic()
         answer: Json = (await self._transport.call(request)).json()
+        self._bytes_per_second = len(body) / max(time.monotonic() - began, 0.001)
         for kind, names in answer.get("kept", {}).items():
             self._kept[kind] += names
         return answer

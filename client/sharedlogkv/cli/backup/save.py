@@ -21,8 +21,9 @@ from sharedlogkv.cli.backup.replicas import Connect, list_connections, open_best
 from sharedlogkv.cli.backup.summary import Summary, check_result_file
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.migration.target import MARKER_KEY
+from sharedlogkv.cli.origins import Page
 from sharedlogkv.cli.past.log_state import open_log_state
-from sharedlogkv.cli.past.states import ListedState, Present, State, read_pages, recall_refused
+from sharedlogkv.cli.past.states import ListedState, Present, read_pages, recall_refused
 from sharedlogkv.cli.points import Point, format_moment
 from sharedlogkv.cli.scope import ALL_KEYS
 from sharedlogkv.cli.terminal import streams
@@ -40,10 +41,11 @@ _READ_ADVICE: Final = re.compile(r"; [^;]*consistency=eventual[^;]*")
 
 
 class _Content(NamedTuple):
-    """The keys of a backup, their number, and the pages of its leases."""
+    """The revision of a backup, the number of its keys, and the pages of its keys and leases."""
 
-    state: State
+    revision: int
     keys: int
+    items: AsyncIterator[Page]
     leases: AsyncIterator[list[Json]]
 
 
@@ -64,7 +66,7 @@ async def save_backup(store: Store, arguments: Namespace) -> None:
     if folder is not None and header.store != NO_STORE:
         header = await _place_in_folder(transport, folder, header, is_latest=present.consistency is not None)
     async with _open_content(transport, present, arguments.at) as content:
-        header = replace(header, revision=content.state.revision, expected_keys=content.keys)
+        header = replace(header, revision=content.revision, expected_keys=content.keys)
         summary = await _write(target, header, content, accounts, replaces=arguments.replace)
     if target.is_folder:
         summary = clean_up(folder, summary, arguments, problem=present.document.get("problem", ""))
@@ -94,7 +96,7 @@ async def save_replica(
     if folder is not None and header.store != NO_STORE:
         header = replace(header, store=find_store_id(folder.backups, header.store, None))
     memory = MemoryState(transport, document)
-    content = _Content(memory, header.expected_keys, memory.read_leases())
+    content = _Content(memory.revision, header.expected_keys, memory.read_keys(), memory.read_leases())
     return await _write(target, header, content, document.get("accounts", {}), replaces=replaces)
 
 
@@ -108,7 +110,8 @@ async def _open_content(transport: Transport, present: Present, point: Point | N
         try:
             opening = open_log_state(transport, ALL_KEYS, point, consistency=present.consistency)
             past = await stack.enter_async_context(opening)
-            content = _Content(past, past.count_keys(), past.read_leases())
+            pages = (Page({"items": items}) async for items in past.read_items())
+            content = _Content(past.revision, past.count_keys(), pages, past.read_leases())
         except HistoryGone as refusal:
             content = await _recall_content(transport, present, point, refusal)
         yield content
@@ -120,8 +123,8 @@ async def _recall_content(transport: Transport, present: Present, point: Point, 
     keys = leased = 0
     try:
         async for page in read_pages(transport, _KEYS_PATH, {"revision": revision, "consistency": "eventual"}):
-            keys += len(page["items"])
-            leased += sum("lease" in item for item in page["items"])
+            keys += len(page.document["items"])
+            leased += sum("lease" in item for item in page.document["items"])
     except HistoryGone:
         raise refusal from None
     if leased:
@@ -134,8 +137,8 @@ async def _recall_content(transport: Transport, present: Present, point: Point, 
 
 def _list_content(transport: Transport, present: Present, revision: int, keys: int) -> _Content:
     pages = read_pages(transport, "/v1/backup/leases", {"consistency": present.consistency})
-    leases = (page["leases"] async for page in pages)
-    return _Content(ListedState(transport, _KEYS_PATH, ALL_KEYS, revision), keys, leases)
+    leases = (page.document["leases"] async for page in pages)
+    return _Content(revision, keys, ListedState(transport, _KEYS_PATH, ALL_KEYS, revision).read_pages(), leases)
 
 
 async def _note_unfinished_copy(transport: Transport) -> None:
@@ -212,11 +215,11 @@ async def _write(target: Location, header: Header, content: _Content, accounts: 
         for kind in ("roles", "users"):
             for first in range(0, len(accounts.get(kind, ())), PAGE_ITEMS):
                 writer.add_page(kind, accounts[kind][first : first + PAGE_ITEMS])
-        async for page in content.leases:
-            writer.add_page("leases", page)
-        async for page in content.state.read_items():
-            writer.add_page("items", page)
-            advance(len(page))
+        async for leases in content.leases:
+            writer.add_page("leases", leases)
+        async for page in content.items:
+            writer.copy_items(page)
+            advance(len(page.document["items"]))
         writer.finish()
     if replaced is not None:
         streams.note(f"replaced the backup of {replaced.time}, which had {format_count(replaced.expected_keys, 'key')}")

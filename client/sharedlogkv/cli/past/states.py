@@ -13,7 +13,7 @@ from datetime import datetime
 from typing import Final, Protocol, Self
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
-from sharedlogkv.cli.origins import join_origins
+from sharedlogkv.cli.origins import Page, join_origins
 from sharedlogkv.cli.past.log_state import open_log_state
 from sharedlogkv.cli.past.scans import encode_point
 from sharedlogkv.cli.points import Point
@@ -26,7 +26,7 @@ from sharedlogkv.client.transport import Transport
 LIST_PATH: Final = "/v1/kv"
 BUSY_PAGE_ITEMS: Final = 100
 """A replica answers nobody while it renders a page. So larger pages would delay the writes of other clients."""
-IDLE_PAGE_ITEMS: Final = 500
+IDLE_PAGE_ITEMS: Final = 1000
 IDLE_SECONDS: Final = 1.0
 """A store counts as idle after this time without a write."""
 _MAX_PAUSE_SECONDS: Final = 0.01
@@ -89,17 +89,22 @@ class ListedState:
 
     async def read_items(self) -> AsyncIterator[list[Json]]:
         """See `State`."""
+        async for page in self.read_pages():
+            yield join_origins(page.document)
+
+    async def read_pages(self) -> AsyncIterator[Page]:
+        """Yield the pages of `read_items` as they have arrived."""
         last_key = b""
         query = {**_select(self.scope), "revision": self.revision, "consistency": "eventual"}
         try:
             async for page in read_pages(self.transport, self.path, query):
-                if items := join_origins(page):
+                if items := page.document["items"]:
                     last_key = parse_member(items[-1], "key")
-                    yield items
+                    yield page
         except HistoryGone:
             async with open_log_state(self.transport, self.scope, self.revision, consistency="eventual") as state:
                 async for items in state.read_items(after=last_key):
-                    yield items
+                    yield Page({"items": items})
 
 
 @contextlib.asynccontextmanager
@@ -139,7 +144,7 @@ async def recall_refused(transport: Transport, scope: Scope, moment: datetime, r
     raise refusal
 
 
-async def read_pages(transport: Transport, path: str, query: Query) -> AsyncIterator[Json]:
+async def read_pages(transport: Transport, path: str, query: Query) -> AsyncIterator[Page]:
     """Yield all pages of a list.
 
     While other clients write, the pages are small, and a short pause follows each one. A change of the session's token
@@ -149,9 +154,10 @@ async def read_pages(transport: Transport, path: str, query: Query) -> AsyncIter
     while True:
         began, token = time.monotonic(), transport.token
         limit = IDLE_PAGE_ITEMS if began - written_at > IDLE_SECONDS else BUSY_PAGE_ITEMS
-        page = (await _get(transport, path, {**query, "limit": limit, "cursor": cursor})).json()
+        answer = await _get(transport, path, {**query, "limit": limit, "cursor": cursor})
+        page = Page(answer.json(), answer.body)
         yield page
-        if (cursor := page.get("cursor")) is None:
+        if (cursor := page.document.get("cursor")) is None:
             return
         if transport.token != token:
             written_at = time.monotonic()

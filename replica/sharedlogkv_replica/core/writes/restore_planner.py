@@ -130,12 +130,11 @@ class RestorePlanner:
         roles = sorted(name for name, role in accounts.roles.items() if role.narrowed_at > auth_revision)
         if not users and not roles:
             return False
-        deletions = itertools.chain(
-            (encode_user(name, None) for name in users), (encode_role(name, None) for name in roles)
-        )
+        deletions = [encode_user(name, None) for name in users[:MAX_LOAD_PARTS]]
+        deletions += [encode_role(name, None) for name in roles[: MAX_LOAD_PARTS - len(deletions)]]
         state = encode_auth_state(msgspec.structs.replace(accounts.state, revision=accounts.revision + 1))
         reserved_bytes = _RECORD_BYTES + record_bound_bytes(state.key, state.value)
-        for entry in itertools.islice(deletions, MAX_LOAD_PARTS):
+        for entry in deletions:
             if self._writer.free_bytes < record_bound_bytes(entry.key, None) + reserved_bytes:
                 break
             self._draft.append(entry)

@@ -17,7 +17,7 @@ def read(file: IO[bytes], name: str, collector: Collector, *, drops_leases: bool
     if collector.from_prefix is None:
         collector.from_prefix = collector.prefix
     reader = BackupReader(file, name)
-    for kind, page in reader.read_pages():
+    for kind, page in reader.read_pages(with_origins=False):
         for item in page if kind == "items" else ():
             try:
                 key, value, lease = parse_member(item, "key"), parse_member(item, "value"), item.get("lease")
