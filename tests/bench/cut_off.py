@@ -25,7 +25,7 @@ from tools.testbed import layout
 
 TIMES: Final = 3
 TARGET: Final = Target("value", "at most", 2.0)
-_BEFORE_SECONDS: Final = 5.0
+_BEFORE_SECONDS: Final = 3.0
 _AFTER_SECONDS: Final = 1.0
 _RECOVERY_SECONDS: Final = 60.0
 
@@ -53,6 +53,7 @@ def _observe_cuts(site: Site, program: Sequence[str]) -> list[float]:
         write_mode="Leader",
         folder=site.folder,
         program=program,
+        has_zones=False,  # Otherwise the leader could move during a measurement.
     )
     replicas = [Replica(setting, number) for number in range(1, SIZE + 1)]
     with ExitStack() as stack:

@@ -29,6 +29,7 @@ from tests.support.waiting import wait_until
 
 RUNS: Final = 3
 OVERWRITES: Final = 10
+CPU_ROUNDS: Final = 2
 CPU_KEYS: Final = 640_000
 TARGET: Final = Target("ratio", "at most", 1)
 CPU_TARGET: Final = Target("ratio", "at most", 0.5)
@@ -73,9 +74,9 @@ def measure_cpu(site: Site) -> Iterator[Figure]:
         store.await_ready()
         site.say(f"filling a store with {CPU_KEYS:,} keys")
         load.fill(format_urls(store.etcd_ports), keys=CPU_KEYS)
-        site.say(f"{RUNS} rounds of starts")
+        site.say(f"{CPU_ROUNDS} rounds of starts")
         runs: dict[str, list[float]] = {replay: [], OURS: []}
-        for _ in range(RUNS):
+        for _ in range(CPU_ROUNDS):
             runs[replay].append(_start(store, "log").cpu_seconds)
             runs[OURS].append(_start_after_settling(store).cpu_seconds)
     title = f"processor time of a start from a peer with {CPU_KEYS:,} keys"

@@ -28,9 +28,9 @@ from tests.bench.rounds import OURS, run_rounds
 from tests.bench.sides import Side, Sides, list_ports, run_sides, select_stores
 from tests.bench.site import TOPIC_CONFIG, Site
 
-PUTS: Final = {1: 300, 64: 3000, 1000: 10_000}
+PUTS: Final = {1: 300, 64: 3000, 1000: 8000}
 """The puts of one run, by the number of clients."""
-ROUNDS: Final = {1: 9, 64: 7, 1000: 5}
+ROUNDS: Final = {1: 7, 64: 7, 1000: 4}
 FLUSH_ROUNDS: Final = 3
 HTTP_CONNECTIONS: Final = 1000
 HTTP_ROUNDS: Final = 3

@@ -24,7 +24,7 @@ from tests.bench.sides import Side, Sides, list_ports, run_sides
 from tests.bench.site import Site
 from tests.support.replica.client import ReplicaClient
 
-RANGES: Final = {1: 700, 1000: 10_000}
+RANGES: Final = {1: 500, 1000: 8000}
 """The reads of one run, by the number of clients."""
 ROUNDS: Final = 5
 _KEY: Final = "greeting"

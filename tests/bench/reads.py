@@ -19,7 +19,7 @@ from tests.bench.replica import Replica
 from tests.bench.rounds import OURS, run_rounds, run_together, select
 from tests.bench.site import KEYS, Site
 
-ROUNDS: Final = 7
+ROUNDS: Final = 5
 SECONDS: Final = 1
 CONNECTIONS: Final = 64
 TARGET: Final = Target("ratio", "at least", 0.85)

@@ -71,8 +71,8 @@ def _delay_arrivals(zone: int, folder: Path) -> Iterator[None]:
     # A real network does not wait for a processor, so the program has the highest priority.
     command = [*launcher, "nice", "--adjustment=-39", str(_PROGRAM), str(1000 * ROUND_TRIP_MS // 2)]
     senders = ",".join(layout.broker_ip(other) for other in ZONES if other != zone)
-    iptables = (*launcher, require_program("iptables"), "--table=mangle")
-    rule = ("INPUT", f"--source={senders}", "--jump", "NFQUEUE", "--queue-num", "0", "--queue-bypass")
+    iptables = (*launcher, require_program("iptables"), "--table", "mangle")
+    rule = ("INPUT", "--source", senders, "--jump", "NFQUEUE", "--queue-num", "0", "--queue-bypass")
     with Program("delay", command, log=folder / f"delay-{zone}.log") as delay:
 
         def is_ready() -> bool:

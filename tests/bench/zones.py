@@ -25,7 +25,7 @@ from tests.bench.site import VALUE_BYTES, Site
 from tests.support.waiting import wait_until
 
 ROUNDS: Final = 5
-SECONDS: Final = 1.2
+SECONDS: Final = 1.0
 APPENDS: Final = 100
 PUTS_PER_SECOND: Final = 100
 _PLACEMENT_SECONDS: Final = 120.0

@@ -46,6 +46,7 @@ class Setting:
         program: command that starts a replica. The options follow it.
         earlier_program: the same command for an earlier release, in a run that mixes two releases; else empty.
         lease_seconds: length of the leader's lease.
+        has_zones: False if the replicas are not told their zones.
     """
 
     testbed: str
@@ -56,6 +57,7 @@ class Setting:
     program: Sequence[str] = field(default_factory=replica_program)
     earlier_program: Sequence[str] = ()
     lease_seconds: float = 3.0
+    has_zones: bool = True
 
     @property
     def has_etcd_port(self) -> bool:
@@ -96,7 +98,7 @@ class Replica:
         self.clock = WallClock(setting.folder / f"{self.name}.clock")
         self.has_earlier_release = False
         self._setting = setting
-        self._zone = layout.zone(number)
+        self._zone = layout.zone(number) if setting.has_zones else ""
         self._process: subprocess.Popen[bytes] | None = None
         self._output_start = 0  # where the output of the present process begins, in bytes
 
