@@ -157,7 +157,6 @@ COMPILED = (
     #
     "log/kafka/encode",
     "log/kafka/read/decode",
-    "log/kafka/read/fetch_codec",
     "log/kafka/read/fetch_size",
     "log/kafka/read/fetch_stall",
     "log/kafka/read/read_outage",
