@@ -4,14 +4,16 @@ Earlier releases refuse to restore an item with these members, but ignore the li
 """
 
 from collections.abc import Sequence
-from typing import Final, NamedTuple
+from dataclasses import dataclass
+from typing import Final
 
 from sharedlogkv.client.model import Json
 
 _MEMBERS: Final = ("time", "user")
 
 
-class Page(NamedTuple):
+@dataclass(slots=True)
+class Page:
     """A page of a list. `body` is the replica's JSON of `document`; it is empty if the command has built the page."""
 
     document: Json

@@ -16,7 +16,7 @@ from tests.support.replica.led_store import HTTP_PORT, LONG_TIMEOUTS, running_st
 from tests.support.replica.times import strip_times
 from tests.support.waiting import wait_until
 
-KEYS = 2500
+KEYS = 2000  # with one more, they take three requests, whatever the size of the backup's pages
 KILLED_BEFORE_THE_END = """
 import signal
 from sharedlogkv.cli import __main__

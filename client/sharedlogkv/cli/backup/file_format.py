@@ -98,12 +98,14 @@ class BackupWriter:
 
 def _cut_line(page: Page) -> bytes:
     """Return the line with a page's `items` and `origins`; empty unless its body has them in the form of a line."""
-    document, body = page
+    document, body = page.document, page.body
     if not document["items"] or not _are_parallel_objects(document["items"], document.get("origins")) or b"\n" in body:
         return b""
     others = {name: [] if name == "items" else member for name, member in document.items() if name != "origins"}
     head, _, tail = encode_json(others).partition(b'"items":[]')
-    return b"{%b}\n" % body[len(head) : -len(tail)] if body.startswith(head) and body.endswith(tail) else b""
+    if not body.startswith(head) or not body.endswith(tail):
+        return b""
+    return b"".join((b"{", memoryview(body)[len(head) : -len(tail)], b"}\n"))
 
 
 def encode_json(document: object) -> bytes:

@@ -111,7 +111,7 @@ async def restore_file(
             streams.note(f"the restore replaces {target.describe_content()}")
         try:
             with show_phase("restoring", summary.totals["items"]) as advance:
-                await run.load(_join_pages(BackupReader(file, location)), advance)
+                await run.load(_resize_pages(BackupReader(file, location)), advance)
             await run.finish(summary.totals["items"])
         except _ClosedByLogin:
             raise
@@ -185,16 +185,21 @@ def _check_sizes(items: Sequence[Json], limit_bytes: float) -> None:
             )
 
 
-def _join_pages(reader: BackupReader) -> Iterator[tuple[str, list[Json]]]:
-    """Yield the pages of a backup, joined into larger ones. Each page costs one request and one commit."""
-    joined_kind, joined, first_byte = "", list[Json](), 0
+def _resize_pages(reader: BackupReader) -> Iterator[tuple[str, list[Json]]]:
+    """Yield the pages of a backup, joined or divided so that each one fills a request. Each costs one commit."""
+    joined_kind, joined = "", list[Json]()
+    first_byte = end_byte = reader.read_bytes
     for kind, page in reader.read_pages():
-        is_full = len(joined) + len(page) > PAGE_ITEMS or reader.read_bytes - first_byte > PART_BYTES // 2
-        if joined and (is_full or kind != joined_kind):
+        if joined and (kind != joined_kind or len(joined) + len(page) > PAGE_ITEMS):
             yield joined_kind, joined
-            joined, first_byte = [], reader.read_bytes
-        joined_kind = kind
+            joined, first_byte = [], end_byte
+        joined_kind, end_byte = kind, reader.read_bytes
         joined += page
+        if len(joined) >= PAGE_ITEMS or end_byte - first_byte > PART_BYTES // 2:
+            parts = min(len(joined), math.ceil((end_byte - first_byte) / PART_BYTES))
+            for part in range(parts):
+                yield kind, joined[len(joined) * part // parts : len(joined) * (part + 1) // parts]
+            joined, first_byte = [], end_byte
     if joined:
         yield joined_kind, joined
 

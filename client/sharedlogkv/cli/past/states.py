@@ -98,8 +98,8 @@ class ListedState:
         query = {**_select(self.scope), "revision": self.revision, "consistency": "eventual"}
         try:
             async for page in read_pages(self.transport, self.path, query):
-                if items := page.document["items"]:
-                    last_key = parse_member(items[-1], "key")
+                if page.document["items"]:
+                    last_key = parse_member(page.document["items"][-1], "key")
                     yield page
         except HistoryGone:
             async with open_log_state(self.transport, self.scope, self.revision, consistency="eventual") as state:
@@ -145,7 +145,7 @@ async def recall_refused(transport: Transport, scope: Scope, moment: datetime, r
 
 
 async def read_pages(transport: Transport, path: str, query: Query) -> AsyncIterator[Page]:
-    """Yield all pages of a list.
+    """Yield all pages of a list. Each is emptied before the next one arrives, which saves memory.
 
     While other clients write, the pages are small, and a short pause follows each one. A change of the session's token
     reveals these writes, because the token contains the replica's revision.
@@ -159,6 +159,7 @@ async def read_pages(transport: Transport, path: str, query: Query) -> AsyncIter
         yield page
         if (cursor := page.document.get("cursor")) is None:
             return
+        del answer, page.document, page.body
         if transport.token != token:
             written_at = time.monotonic()
             await asyncio.sleep(min(written_at - began, _MAX_PAUSE_SECONDS))
