@@ -136,7 +136,8 @@ async def test_linearizable_reads_succeed_while_many_clients_fill_a_thin_link(st
 @scenario(replicas=1, seeds=(1,), lease_seconds=3)
 async def test_a_finished_upload_does_not_prolong_the_term_of_a_leader_that_is_cut_off(store):
     [leader] = await find_roles(store)
-    assert await put(leader, 1_000_000) == 204
+    assert await put(leader, 1_000_000) == 204  # the reader may be faster than the acknowledgement
+    await store.until(lambda: leader.app.replica.committer.in_flight is None, "the acknowledgement")
     with leader.cut_from_log():
         await store.until(lambda: not leader.has_term, "the end of the term after two leases", seconds=6.5)
 
