@@ -55,7 +55,7 @@ _FRAMES = [
     [messages.WriteResponse(0, _RESULT), messages.ErrorResponse(1, "no-leader", "later")],
     [messages.ReportRequest(Position(7), eligible=True, donor_address="10.0.0.7:8081", awaits_digest=True)],
     [messages.SnapshotRequest(SnapshotTerms((LAYOUT_VERSION,), "", START)), *[messages.PieceRequest()] * 8],
-    [messages.SnapshotResponse(0, SnapshotOffer(Position(7), 1, 100)), messages.PieceResponse(1, b"piece")],
+    [messages.SnapshotResponse(0, SnapshotOffer(Position(7), 1, 100)), messages.PieceResponse(1, memoryview(b"piece"))],
     [messages.WriteResponse(1, RequestMismatch()), messages.GoAway()],
     [HandoverNotice(Term(1), "store-1", "10.0.0.7:8081"), HandoverNotice(Term(1), "store-1", resignation=b"{}")],
 ]

@@ -190,7 +190,7 @@ class PieceResponse(msgspec.Struct, frozen=True, array_like=True, tag=8, gc=Fals
     """A piece of the snapshot; None after the last one."""
 
     number: int
-    piece: bytes | None
+    piece: memoryview | None  # so decoding copies nothing
 
 
 PeerResponse: TypeAlias = (

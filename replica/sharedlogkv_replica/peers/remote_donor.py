@@ -62,7 +62,7 @@ class RemoteDonor:
         self._ask_for_pieces()
         return self._expect(SnapshotResponse, await offered, Failure.REFUSED).offer
 
-    async def next_piece(self) -> bytes | None:
+    async def next_piece(self) -> memoryview | None:
         """See `DonorLink`."""
         response = await self._pieces.popleft()
         if len(self._pieces) <= OPEN_PIECES - ASKED_PIECES:

@@ -83,7 +83,8 @@ class SnapshotSender:
         while not donation.is_complete:
             number = await self._next_number()
             await self.is_writable.wait()
-            self._answer(PieceResponse(number, await donation.next_piece()))
+            piece = await donation.next_piece()
+            self._answer(PieceResponse(number, None if piece is None else memoryview(piece)))
 
     async def _next_number(self) -> int:
         if self._answering is None:

@@ -27,7 +27,7 @@ _POLICY = AccessPolicy(quotas={b"a": 1 << 20, b"a/": 1 << 20}, default_quota_byt
 
 def join_pieces(pieces: Iterable[bytes]) -> list[tuple[Section, bytes]]:
     """Return the parts of a snapshot."""
-    return [joined for joined in map(PieceJoiner().add, pieces) if joined is not None]
+    return [(joined[0], bytes(joined[1])) for joined in map(PieceJoiner().add, pieces) if joined is not None]
 
 
 def cut_parts(parts: Iterable[tuple[Section, bytes]]) -> list[bytes]:

@@ -164,7 +164,7 @@ class HistorySink:
         self._size_bytes = 0
         self._left_out_through: Revision | None = None  # last revision of the newest chunk that has no room
 
-    def add(self, part: bytes) -> None:
+    def add(self, part: memoryview) -> None:
         """Take the next part. Raises `BadSnapshot`."""
         try:
             if self._head is None:

@@ -171,7 +171,7 @@ class KeySink:
         self._key_count: Final = key_count
         self._last_key = b""
 
-    def add(self, part: bytes) -> None:
+    def add(self, part: memoryview) -> None:
         """See `Sink`."""
         decoded: tuple[list[bytes] | bytes, list[bytes], list[bytes]] = _DECODER.decode(part)
         content, large_values, users = decoded[0], decoded[1][::-1], decoded[2][::-1] or None

@@ -77,7 +77,7 @@ class Source(Protocol):
 class Sink(Protocol):
     """Loads one section, after all earlier ones. It must expect any bytes, and raises `BadSnapshot` for wrong ones."""
 
-    def add(self, part: bytes) -> None:
+    def add(self, part: memoryview) -> None:
         """Load the next part."""
 
     def finish(self) -> None:
@@ -115,7 +115,7 @@ def encode_head(head: Head) -> bytes:
     return bytes([LAYOUT_VERSION]) + msgspec.msgpack.encode(head)
 
 
-def decode_head(part: bytes) -> Head:
+def decode_head(part: memoryview) -> Head:
     """Decode the part of the section `HEAD`. Raises `BadSnapshot`, or an error of msgspec."""
     if part[0] != LAYOUT_VERSION:
         raise BadSnapshot(f"the snapshot has the layout {part[0]}, and this replica reads the layout {LAYOUT_VERSION}")
@@ -158,7 +158,7 @@ class PieceJoiner:
         self._contents: list[memoryview] = []  # of the unfinished part
         self._number = 0
 
-    def add(self, piece: bytes) -> tuple[Section, bytes] | None:
+    def add(self, piece: bytes | memoryview) -> tuple[Section, memoryview] | None:
         """Add the next piece. Return the part that it ends, with its section; None if the part continues.
 
         Raises:
@@ -177,5 +177,5 @@ class PieceJoiner:
             raise BadSnapshot(f"a part of the snapshot has more than {PART_LIMIT_BYTES} bytes")
         if continues:
             return None
-        part, self._contents = b"".join(self._contents), []
-        return Section(section), part
+        contents, self._contents = self._contents, []
+        return Section(section), contents[0] if len(contents) == 1 else memoryview(b"".join(contents))

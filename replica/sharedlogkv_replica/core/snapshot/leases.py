@@ -86,7 +86,7 @@ class LeaseSink:
         self._leases: Final = leases
         self._lease_count: Final = lease_count
 
-    def add(self, part: bytes) -> None:
+    def add(self, part: memoryview) -> None:
         """See `Sink`."""
         records: list[tuple[bytes, bytes | None]] = _DECODER.decode(part)
         if len(records) > _PART_LEASES:

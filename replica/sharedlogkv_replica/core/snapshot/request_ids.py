@@ -107,15 +107,15 @@ class RequestIdSink:
         self._sums: list[int] = []
         self._last_bucket = self._last_group = 0  # of the last request
 
-    def add(self, part: bytes) -> None:
+    def add(self, part: memoryview) -> None:
         """Take the next part. Raises `BadSnapshot`."""
         content = self._content
         if content is None:
-            self._add_head(part)
+            self._add_head(bytes(part))
         elif len(content.groups) < self._group_count:
-            self._add_groups(part, content.groups)
+            self._add_groups(bytes(part), content.groups)
         else:
-            self._add_requests(part, content)
+            self._add_requests(bytes(part), content)
 
     def _add_head(self, part: bytes) -> None:
         _require(len(part) == _HEAD.size, "their head is malformed")

@@ -85,7 +85,7 @@ class ReservedRecordSink:
         self._apply = apply
         self._last_offset = -1
 
-    def add(self, part: bytes) -> None:
+    def add(self, part: memoryview) -> None:
         """See `Sink`."""
         records = _DECODER.decode(part)
         if len(records) > _PART_RECORDS:

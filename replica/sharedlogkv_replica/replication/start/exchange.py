@@ -76,7 +76,7 @@ class DonorLink(Protocol):
         """Have the donor take a snapshot. Raises `StartFailed`."""
         ...
 
-    async def next_piece(self) -> bytes | None:
+    async def next_piece(self) -> memoryview | None:
         """Return the next piece of the snapshot; None after the last one. Raises `StartFailed`."""
         ...
 

@@ -58,7 +58,7 @@ class SnapshotLoader:
         """Approximate memory of the keys and leases, by the donor's word; 0 before the first piece."""
         return 0 if self._head is None else self._head.store_bytes
 
-    def add(self, piece: bytes) -> None:
+    def add(self, piece: bytes | memoryview) -> None:
         """Load the next piece, within about a millisecond. Raises `BadSnapshot`."""
         if self.is_complete:
             raise BadSnapshot("the snapshot continues after its end")
@@ -77,7 +77,7 @@ class SnapshotLoader:
                 f"the snapshot has a part that can't be decoded, in its section {section.name}"
             ) from error
 
-    def _begin(self, section: Section, part: bytes) -> None:
+    def _begin(self, section: Section, part: memoryview) -> None:
         if section is not Section.HEAD:
             raise BadSnapshot("the snapshot does not begin with its head")
         head = decode_head(part)
@@ -98,7 +98,7 @@ class SnapshotLoader:
             Section.REQUEST_IDS: RequestIdSink(self._window, now=clock.monotonic()),
         }
 
-    def _add_part(self, section: Section, part: bytes) -> None:
+    def _add_part(self, section: Section, part: memoryview) -> None:
         while self._sinks and self._sinks[0][0] < section:
             self._sinks.popleft()[1].finish()
         if section is Section.END:

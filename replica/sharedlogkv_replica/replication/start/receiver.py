@@ -122,7 +122,7 @@ class Receiver:
         if self._state.position != self.offer.position:
             raise StartFailed(Failure.DAMAGED, "its snapshot has another position than it has announced")
 
-    async def _next_piece(self) -> bytes | None:
+    async def _next_piece(self) -> memoryview | None:
         asked_at = clock.monotonic()
         try:
             async with asyncio.timeout(PIECE_SECONDS):
