@@ -30,8 +30,10 @@ import os
 import re
 import secrets
 import zlib
+from collections import deque
 from collections.abc import AsyncGenerator, AsyncIterator, Iterator, Sequence
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, contextmanager, suppress
+from copy import copy
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -57,6 +59,8 @@ BATCH_RECORDS: Final = 500
 
 STEP_BYTES: Final = 64 << 10
 """After reading this much of the file, a handle lets other tasks run."""
+
+_BOOKMARKS: Final = 256
 
 _HEADER: Final = re.compile(rb"SLKVLOG3 (file-[0-9a-f]{32}) ([0-9]{12})\n")
 _HEADER_BYTES: Final = 60
@@ -241,6 +245,7 @@ class FileLog(SharedLog):
         self._creates = creates and expected_id is None
         self._batch_limit_bytes = batch_limit_bytes
         self._tail = BatchCursor()  # after the last batch that this handle knows
+        self._bookmarks: deque[BatchCursor] = deque(maxlen=_BOOKMARKS)  # `_tail` after its last full steps
 
     async def _describe(self) -> LogDescription:
         if self._creates and self._continuity.generation == 0:
@@ -279,7 +284,18 @@ class FileLog(SharedLog):
                 pass
             if self._tail.is_at_end:
                 return self._tail.end
+            self._bookmarks.append(copy(self._tail))
             await asyncio.sleep(0)
+
+    def _find_cursor(self, start: Position) -> BatchCursor:
+        """Return a cursor at or before `start`. Near the end, as in a start from a peer, it skips most of the file."""
+        bookmark = next((each for each in reversed(self._bookmarks) if each.end < start), None)
+        if bookmark is not None:
+            with suppress(LogRefused), open_file(self._path, os.O_RDONLY) as file:  # the file may have been rewritten
+                following = next(copy(bookmark).read(file), None)
+                if following is not None and following.first == bookmark.end:
+                    return copy(bookmark)
+        return BatchCursor()
 
     def read(self, start: Position) -> AsyncGenerator[Batch, None]:
         """See `SharedLog.read`."""
@@ -290,7 +306,7 @@ class FileLog(SharedLog):
         return self._read(start, LogCounters())
 
     async def _read(self, start: Position, counters: LogCounters) -> AsyncGenerator[Batch, None]:
-        cursor, position, pause_seconds = BatchCursor(), start, _FIRST_READ_PAUSE_SECONDS
+        cursor, position, pause_seconds = self._find_cursor(start), start, _FIRST_READ_PAUSE_SECONDS
         while not self._closed:
             batch = self._read_next(cursor, position)
             if batch.position == position:

@@ -16,7 +16,7 @@ import pytest_asyncio
 
 from sharedlogkv_replica.core.records import START, Entry, Position
 from sharedlogkv_replica.errors import Fenced, LogRefused, LogTruncated, LogUnavailable, OutcomeUnknown
-from sharedlogkv_replica.log.file import STEP_BYTES, FileLog, encode_header, parse_path
+from sharedlogkv_replica.log.file import STEP_BYTES, FileLog, StoredBatch, encode_batch, encode_header, parse_path
 from tests.support.eventually import eventually
 from tests.support.log.contract import LogContract
 from tests.support.log.fenced_contract import CLAIM_KEY, FencedContract, claim, contents, write
@@ -326,3 +326,24 @@ async def test_other_tasks_run_while_a_long_file_is_read(site: FileSite) -> None
         await asyncio.sleep(0)
     assert (await end, turns >= 10) == (10, True)
     assert [len(batch.records) for batch in await batches_to(log, Position(10), start=Position(7))] == [1, 1, 1]
+
+
+@pytest.mark.asyncio
+async def test_a_reader_near_the_end_skips_the_beginning_unless_the_file_was_rewritten(site: FileSite) -> None:
+    log = await opened(site)
+    header = site.path.read_bytes()
+
+    def rewrite(value: bytes) -> None:
+        lines = [encode_batch(StoredBatch.of(offset, [Entry(b"key", value)], 1)) for offset in range(5)]
+        site.path.write_bytes(header + b"".join(lines))
+
+    async def read_last() -> list[bytes | None]:
+        [batch] = await batches_to(log, Position(5), start=Position(4))
+        return [value for _, _, value, _ in batch.records]
+
+    rewrite(bytes(STEP_BYTES))
+    assert await log.end() == 5
+    site.path.write_bytes(site.path.read_bytes().replace(b"first", b"wrong", 1))
+    assert await read_last() == [bytes(STEP_BYTES)]
+    rewrite(bytes(STEP_BYTES + 100))
+    assert await read_last() == [bytes(STEP_BYTES + 100)]
