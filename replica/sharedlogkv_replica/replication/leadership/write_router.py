@@ -271,6 +271,10 @@ class WriteRouter:
             if self._retry_timer is not None or (self._probe is not None and not self._probe.done()):
                 return
             pending = self._waiting.first()
+            if self._is_probing and self._is_nearly_expired(pending):
+                self._deadlines.discard(pending)
+                self._expire(pending)
+                continue
             self._waiting.discard(pending)
             self._room.remove(pending)
             self._deadlines.discard(pending)
@@ -279,6 +283,10 @@ class WriteRouter:
             if self._is_probing:
                 self._probe, pending.on_success = pending, self._end_probing
             self._send(pending, leader)
+
+    def _is_nearly_expired(self, pending: PendingWrite) -> bool:
+        """Return whether a refusal might come after the deadline, which would make the outcome unknown."""
+        return pending.deadline < asyncio.get_running_loop().time() + self._limits.retry_delay_seconds
 
     def _move_returned_to_front(self) -> None:
         returned, self._returned = self._returned, []
