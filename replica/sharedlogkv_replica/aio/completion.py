@@ -143,7 +143,7 @@ class Promise(Generic[T]):
         assert callback is not None
         try:
             callback(self)
-        except Exception as error:  # noqa: BLE001 # the loop reports it, as it does for its own callbacks
+        except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 # as the loop does for its own callbacks
             context = {"message": "a promise's listener failed", "exception": error}
             asyncio.get_running_loop().call_exception_handler(context)
 

@@ -58,7 +58,8 @@ class SameTurn:
 
 
 def _run(callback: Callable[[], object]) -> None:
+    """Run a callback, and report its error. It can't wait, so its `CancelledError` is not meant for the task."""
     try:
         callback()
-    except Exception as error:  # noqa: BLE001 # the loop reports it, as it does for its own callbacks
+    except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 # as the loop does for its own callbacks
         asyncio.get_running_loop().call_exception_handler({"message": "a callback failed", "exception": error})

@@ -132,7 +132,7 @@ class Http2Connection(ServedConnection):
         self._output.is_paused = True
 
     def resume_writing(self) -> None:
-        """Continue in a later turn of the loop, because the transport may call this from within a write."""
+        """Continue after this call has returned, because the transport may call this from within a write."""
         self._output.is_paused = False
         self._unanswered_bytes = 0
         self._output.request_flush()

@@ -24,7 +24,7 @@ from sharedlogkv_replica.core.records import START, Position
 
 REST_SECONDS: Final = 0.05
 REST_PERIODS: Final = 5
-"""The longest rest. Only the reader tells the map the time of the log."""
+"""Most periods of `REST_SECONDS` in one rest. It must end, because only the reader tells the map the log's time."""
 
 UNREAD_LIMIT_RECORDS: Final = 1_000
 """The reader does not rest while it has at least this many records to read. After a foreign record, writes wait until

@@ -4,7 +4,7 @@ A fetch costs the replica and the broker about as much as the append costs the l
 buys nothing if nobody looks at the map. So in a long series of batches, such a replica rests between two fetches.
 
 A request of a client, an open watch, or the notice of a handover ends the rest and the series. So only the
-first `eventual` read in a series can see a map that is older for it, by `REST_SECONDS` at most.
+first `eventual` read in a series can see an older map because of a rest, by `REST_SECONDS` at most.
 """
 
 import asyncio
@@ -13,7 +13,7 @@ from collections.abc import Callable
 from typing import Final
 
 REST_SECONDS: Final = 0.02
-"""Also the longest wait for a batch within a series. Rests would not join batches that are further apart."""
+"""Length of a rest, and the longest wait for a batch within a series. A rest can't join batches further apart."""
 
 SERIES_FETCHES: Final = 100
 """Number of fetches in a series before its first rest."""
@@ -29,7 +29,7 @@ class StandbyPace:
     def __init__(self) -> None:
         self.is_watched: Callable[[], bool] = lambda: True
         self._fetches = 0  # of the current series
-        self._asked_at = -math.inf
+        self._asked_at = -math.inf  # when the last fetch began
         self._wake: asyncio.Event | None = None  # during a rest
 
     def wake(self) -> None:
@@ -41,7 +41,8 @@ class StandbyPace:
     def note_fetched(self, now: float) -> bool:
         """Note that the reader has reached the end, at this time of the event loop. Return whether it should `rest`."""
         is_in_series = now < self._asked_at + REST_SECONDS and not self.is_watched()
-        self._fetches, self._asked_at = self._fetches + 1 if is_in_series else 0, now
+        self._fetches = self._fetches + 1 if is_in_series else 0
+        self._asked_at = now
         return self._fetches >= SERIES_FETCHES
 
     async def rest(self) -> None:

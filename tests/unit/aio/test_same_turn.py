@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 
+from sharedlogkv_replica.aio.completion import CompletionQueue, Promise
 from sharedlogkv_replica.aio.same_turn import SameTurn, call_soon
 
 pytestmark = pytest.mark.asyncio
@@ -41,3 +42,16 @@ async def test_the_callbacks_of_a_failing_block_run_after_its_error_was_handled(
         ran.append("handler")
     await asyncio.sleep(0)
     assert ran == ["handler", "callback"]
+
+
+async def test_a_callback_that_reads_a_cancelled_result_cancels_neither_the_task_nor_other_callbacks():
+    ran, completions = [], CompletionQueue()
+    asyncio.get_running_loop().set_exception_handler(lambda _, context: ran.append(type(context["exception"])))
+    cancelled, other = Promise(completions), Promise(completions)
+    cancelled.add_done_callback(Promise.result)
+    other.add_done_callback(lambda _: ran.append("other"))
+    with SameTurn():
+        call_soon(cancelled.result)
+        cancelled.cancel()
+        other.set_result(None)
+    assert ran == [asyncio.CancelledError, asyncio.CancelledError, "other"]

@@ -11,7 +11,7 @@ from sharedlogkv_replica.aio.alarm import RESOLUTION_SECONDS, Alarm
 
 
 class LeaderWatch:
-    """Watches one request after the other."""
+    """Watches one request at a time, from `begin` to `end`."""
 
     def __init__(self, partition: Partition) -> None:
         self._partition = partition

@@ -200,6 +200,7 @@ class Committer(abc.ABC):
         return last
 
     def _end_batch(self) -> None:
+        """Note that no batch is in flight. A second call does nothing."""
         if self._busy_since is not None:
             self._state.load.book_to(WRITES)  # for the responses; applying the batch has changed the account
             self._busy_since = None

@@ -46,7 +46,7 @@ class KafkaReader:
         zone: `broker.rack` of the brokers to prefer; empty to read from the partition's leader.
         known_end: returns a position that the log is known to have reached.
         own_batches: the batches that need not be read at once. By default there are none.
-        standby_pace: tells when no batch need be read at once. By default that is never.
+        standby_pace: lets the reader rest while the replica has no clients. By default it does not.
 
     Attributes:
         is_first_record_stamped: True if the broker has set the time of the first record.
