@@ -15,6 +15,7 @@ import zlib
 from typing import Any, Final, TypeAlias, final
 
 import google_crc32c
+from aiokafka.record.util import calc_crc32c
 
 from sharedlogkv_replica.log.base import BATCH_OVERHEAD_BYTES
 from sharedlogkv_replica.log.kafka.read.unpack import FORMAT_AT, MALFORMED, PREFIX_BYTES, pad, unpack
@@ -28,7 +29,8 @@ Header: TypeAlias = tuple[int, int, int, int, int, int, int]
 
 _unpack_header: Final = struct.Struct(">qiibIhi").unpack_from
 _HEADER_BYTES: Final = 27
-_compute_checksum: Final[Any] = google_crc32c.value  # Unlike aiokafka, it uses the processor's instruction.
+# Unlike aiokafka, google-crc32c uses the processor's instruction. But without a wheel it is slow, pure Python.
+_compute_checksum: Final[Any] = google_crc32c.value if google_crc32c.implementation == "c" else calc_crc32c
 _CHECKED_FROM: Final = 21
 _PRODUCER_AT: Final = 43
 _SMALLEST_OLD_BYTES: Final = 26
