@@ -14,7 +14,12 @@ _MEMBERS: Final = ("time", "user")
 
 @dataclass(slots=True)
 class Page:
-    """A page of a list. `body` is the replica's JSON of `document`; it is empty if the command has built the page."""
+    """A page of a list. Do not keep it: `read_pages` (`past/states.py`) deletes both attributes before the next page.
+
+    Attributes:
+        document: the parsed page.
+        body: the replica's JSON of `document`; empty if the command has built the page.
+    """
 
     document: Json
     body: bytes = b""

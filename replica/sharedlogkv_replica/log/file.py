@@ -61,6 +61,7 @@ STEP_BYTES: Final = 64 << 10
 """After reading this much of the file, a handle lets other tasks run."""
 
 _BOOKMARKS: Final = 256
+"""A handle keeps a cursor for this many of its last steps through the file. A new reader may begin at any of them."""
 
 _HEADER: Final = re.compile(rb"SLKVLOG3 (file-[0-9a-f]{32}) ([0-9]{12})\n")
 _HEADER_BYTES: Final = 60
@@ -245,7 +246,7 @@ class FileLog(SharedLog):
         self._creates = creates and expected_id is None
         self._batch_limit_bytes = batch_limit_bytes
         self._tail = BatchCursor()  # after the last batch that this handle knows
-        self._bookmarks: deque[BatchCursor] = deque(maxlen=_BOOKMARKS)  # `_tail` after its last full steps
+        self._bookmarks: deque[BatchCursor] = deque(maxlen=_BOOKMARKS)
 
     async def _describe(self) -> LogDescription:
         if self._creates and self._continuity.generation == 0:

@@ -97,7 +97,11 @@ class BackupWriter:
 
 
 def _cut_line(page: Page) -> bytes:
-    """Return the line with a page's `items` and `origins`; empty unless its body has them in the form of a line."""
+    """Return the line of a page, cut from its body; empty if the body has another layout than in this example.
+
+    The body `{"revision":7,"items":[...],"origins":[...],"cursor":"x"}` has the line `{"items":[...],"origins":[...]}`.
+    The other members are encoded again, to find the text before and after the two lists.
+    """
     document, body = page.document, page.body
     if not document["items"] or not _are_parallel_objects(document["items"], document.get("origins")) or b"\n" in body:
         return b""

@@ -66,7 +66,7 @@ class _Part:
         """Add entries of a block until large values and users fill the part. Return where the added entries end."""
         at, count, begins_block = first_at, 0, first_at == blocks.first_entry_at(block)
         if begins_block and end_at == len(block) and not (self._has_users or codec.count_large()):
-            at = end_at
+            at = end_at  # no entry has a reference to add
         while at < end_at and self.weight < PART_BYTES:
             self._add_references(codec, block, at)
             at, count = at + size_at(block, at), count + 1
@@ -174,6 +174,7 @@ class KeySink:
     def add(self, part: memoryview) -> None:
         """See `Sink`."""
         decoded: tuple[list[bytes] | bytes, list[bytes], list[bytes]] = _DECODER.decode(part)
+        # `adopt` pops from both lists, so they are reversed.
         content, large_values, users = decoded[0], decoded[1][::-1], decoded[2][::-1] or None
         members = blocks.cut(content, len(decoded[2]), BLOCK_ENTRIES) if isinstance(content, bytes) else content
         target = self._store.sorted_map

@@ -31,7 +31,7 @@ def pack(entries: list[bytes]) -> bytes:
 
 
 def join(low: bytes, high: bytes) -> bytes:
-    """Return one block with the entries of two adjacent blocks, which are up to 255."""
+    """Return one block with the entries of two adjacent blocks. Together they may have up to 255."""
     low_at, high_at = first_entry_at(low), first_entry_at(high)
     return b"%b%b%b%b%b" % (_COUNTS[low[0] + high[0]], low[1:low_at], high[1:high_at], low[low_at:], high[high_at:])
 

@@ -57,8 +57,8 @@ class _Run:
         room: weight that may still be added. A deletion does not raise it, because the cell stays in use.
         weight: weight of the entries.
         highest_key: the highest key that was added.
-        streak: number of the last new keys, each of which was the highest one.
-        is_sorted: True if this holds for all keys.
+        streak: number of consecutive new keys, up to the latest, that have raised `highest_key`.
+        is_sorted: True if all keys have arrived in ascending order.
     """
 
     __slots__ = ("_table", "highest_key", "is_sorted", "pages", "room", "streak", "tail", "weight")
@@ -208,7 +208,7 @@ class BulkLoader:
         return self._target.codec.release(previous, 0)
 
     def _begins_run(self, run: _Run, key: bytes) -> bool:
-        """Return whether `key` continues the ascending keys of `run`, and these are enough."""
+        """Return whether `key` continues the ascending keys of `run`, and `run` has its share of them."""
         is_long = run.streak >= _ASCENDING_KEYS and run.weight * _ASCENDING_RUN_SHARE >= self._run_weight
         return is_long and key > run.highest_key
 

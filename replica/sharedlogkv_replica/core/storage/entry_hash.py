@@ -13,7 +13,7 @@ HASH_MASK: Final = (1 << 60) - 1
 JOINED_VALUE_BYTES: Final = 512  # copying a longer value takes more time than a second call
 
 _xxh3: Final = xxh3_64_intdigest  # compiled code looks up an imported name at each call
-_xxh3_object: Final[Any] = xxh3_64_intdigest
+_xxh3_object: Final[Any] = xxh3_64_intdigest  # compiled code does not convert its result
 
 
 def hash_entry(key: bytes, rev: bytes, value: bytes) -> int:

@@ -176,7 +176,7 @@ class Store:
         reserved: list[LogRecord] = []
         record_list, origin_list = list(records), list(origins)  # compiled code reads a list without a call
         last_key = data.last_key() if loader is None and len(record_list) >= APPEND_RECORDS else None
-        appended: list[bytes] = []
+        appended: list[bytes] = []  # not yet in the map; `last_key` is None once a key breaks the order
         for at, (offset, key, value, header) in enumerate(record_list):
             if key is None or not is_user_key(key):
                 skipped += 1

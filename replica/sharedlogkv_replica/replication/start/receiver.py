@@ -29,7 +29,7 @@ REPLAY_BYTES_PER_SECOND: Final = 5_000_000
 MIN_REST_BYTES: Final = 64 * 1024
 """A snapshot may be larger than its estimate."""
 TURN_BYTES: Final = 768 << 10
-"""Pieces of this size are loaded between two measurements of the memory, and in one turn of the loop at most."""
+"""After loading this many bytes, the receiver measures the memory and lets other tasks run."""
 
 DIGEST_SECONDS: Final = 6.0
 """Time for the first digest after the snapshot. It is enough for a failover. A replay is the last resort."""
