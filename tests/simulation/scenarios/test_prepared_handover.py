@@ -5,6 +5,7 @@ import contextlib
 import dataclasses
 import itertools
 
+from sharedlogkv_replica.core.leadership.election_events import EligibilityChanged
 from sharedlogkv_replica.errors import NoLeader, NoStandby, ReplicaError
 from tests.simulation.scenarios.scenario import find_roles, scenario
 from tests.support.eventually import eventually
@@ -153,3 +154,26 @@ async def test_a_replica_of_an_earlier_release_gets_no_notice_and_is_not_awaited
         await transfer(first, old)
     assert (await find_roles(store))[0] is old
     assert notices == []
+
+
+@scenario(seeds=[1])
+async def test_a_stopping_leader_is_not_eligible_once_it_has_resigned(store):
+    first, *_ = await begin(store)
+    mode, reports = first.app.replica.leader_mode, []
+
+    async def stop():
+        first.app.replica.begin_stop()
+        await mode.election_driver.handover.wait_until_ended()
+        reports.append(mode.build_report())
+
+    first.process.create_task(stop())
+    await eventually(lambda: reports)
+    assert not reports[0].is_eligible
+
+
+@scenario(seeds=[1])
+async def test_a_transfer_fails_if_the_leader_resigns_for_another_reason_meanwhile(store):
+    first, _, third = await begin(store)
+    driver = first.app.replica.leader_mode.election_driver
+    first.process.call_later(EPOCH_SECONDS / 2, driver._dispatch, EligibilityChanged(False))
+    assert await transfer(first, third) is NoLeader

@@ -5,6 +5,7 @@
     timer, hint, transfer, SIGTERM ───┘                  └─> start or stop accepting writes
 
 The driver gets its events from the follower and the committer. Caller's duty: run `run()` in one supervised task.
+`transfer_driver.py` decides when a transfer or a stop reaches the election.
 
 **Batches under load.** At a follower, the header of a batch with writes only moves the election's deadlines to a later
 time. So the driver keeps the newest such header, and passes it on before the next event, with the time of its arrival.
@@ -29,7 +30,6 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Final, assert_never
 
 from sharedlogkv_replica.aio import clock, idle
-from sharedlogkv_replica.aio.completion import fail
 from sharedlogkv_replica.aio.tasks import start_task
 from sharedlogkv_replica.core.control_records import (
     CLAIM_KEY,
@@ -53,15 +53,7 @@ from sharedlogkv_replica.core.leadership.reachability import Reachability
 from sharedlogkv_replica.core.placement.policy import PlacementPolicy
 from sharedlogkv_replica.core.records import Entry, Offset
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
-from sharedlogkv_replica.errors import (
-    Fenced,
-    LogRefused,
-    LogUnavailable,
-    NoLeader,
-    NoStandby,
-    OutcomeUnknown,
-    ReplicaError,
-)
+from sharedlogkv_replica.errors import Fenced, LogRefused, LogUnavailable, OutcomeUnknown, ReplicaError
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim
 from sharedlogkv_replica.replication.commit.leader_committer import MAX_STANDBYS, LeaderCommitter
 from sharedlogkv_replica.replication.follow.follower import Follower
@@ -69,6 +61,7 @@ from sharedlogkv_replica.replication.leadership import hand_over
 from sharedlogkv_replica.replication.leadership.leader import HandoverNotice, PeerReport
 from sharedlogkv_replica.replication.leadership.peer_poll import PeerPoll
 from sharedlogkv_replica.replication.leadership.prepared_handover import PreparedHandover
+from sharedlogkv_replica.replication.leadership.transfer_driver import TransferDriver
 
 logger = logging.getLogger(__name__)
 
@@ -166,7 +159,6 @@ class ElectionDriver:
         self._send_report = send_report
         self.reachability = Reachability(name)
         self.placement = PlacementPolicy(name, zone)
-        self._resignation_cause = ResignationCause.INELIGIBLE  # another one only within `_resign`
         self._on_view = on_view
         self.view = election.view
         self.leader_changes = 0
@@ -176,15 +168,22 @@ class ElectionDriver:
         self.handover = PreparedHandover()
         self.prepared_term: Term | None = None
         self.report_to_leader: Callable[[], None] = lambda: None
-        self._resignation: Resignation | None = None  # in flight
-        self._handover_request: tuple[str, ResignationCause] | None = None  # of the last `_begin_handover`
-        self._is_stopping = False
+        self._transfer_driver = TransferDriver(
+            committer,
+            self.handover,
+            name=name,
+            choice=self.placement.choice,
+            distance=self._distance,
+            dispatch=self._dispatch,
+            rank_standbys=self._rank_standbys,
+            find_report=lambda peer: self._peers[peer][0],
+            on_stopped=self._note_stopped,
+        )
         self._is_refused = False  # the log has refused our last claim, and no leader has appended since
         self._peers: dict[str, tuple[PeerReport, float]] = {}  # by name, with the time of the report
         self._timer: asyncio.TimerHandle | None = None
         self._leader_check: asyncio.Task[None] | None = None
         self._kept_header: tuple[Offset, BatchHeader, float] | None = None  # with the time of its arrival
-        self._transfers: list[asyncio.Future[None]] = []
         self._sent_standbys: tuple[str, ...] = ()
         self._sent_standbys_at = 0.0
         self._checked_at = self._leader_heard_at = clock.monotonic()
@@ -264,7 +263,7 @@ class ElectionDriver:
         self.handover.note_report(name, report)
 
     def note_notice(self, notice: HandoverNotice) -> None:
-        """Process a notice of the leader."""
+        """Process a notice of the leader: accept its resignation, or prepare to succeed it."""
         if isinstance(record := decode_control_record(CLAIM_KEY, notice.resignation), Resignation):
             if record.term == self.view.term:
                 self.placement.apply(record, clock.monotonic(), is_replay=False)
@@ -273,97 +272,23 @@ class ElectionDriver:
             self.prepared_term = None
             self.check_eligibility()
             if not self._dispatch(events.HandoverAnnounced(notice.term)):
-                self.report_to_leader()
+                self.report_to_leader()  # the leader does not wait for a successor that is not eligible
 
     def find_peer_address(self, name: str) -> str:
         """Return the address in the last report of a peer; empty if the peer is unknown, or too unwell to donate."""
         return self._peers[name][0].donor_address if name in self._peers else ""
 
     def transfer(self, successor: str, cause: ResignationCause = ResignationCause.CHOSEN) -> "asyncio.Future[None]":
-        """Transfer the leadership to `successor`; an empty name means the best standby.
-
-        The future ends once this replica has resigned. The future's errors:
-            NoLeader: this replica does not lead, or it lost the leadership before it resigned. Or a later
-                transfer has replaced this one.
-            NoStandby: `successor` is not eligible to lead, or no other replica is.
-            LogUnavailable, OutcomeUnknown, LogRefused: the resignation could not be written.
-        """
-        resigned: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        eligible = self._rank_standbys()
-        if self._committer.term is None or self._is_stopping:
-            fail(resigned, NoLeader("this replica does not lead, so it can't transfer the leadership"))
-        elif self.handover.successor and cause is not ResignationCause.CHOSEN:
-            fail(resigned, NoLeader("this replica already hands over"))
-        elif successor == self._name:
-            self._cancel_transfer()
-            self.placement.choice.choose(successor)
-            resigned.set_result(None)  # it already leads
-        elif not eligible or (successor and successor not in eligible):
-            fail(resigned, NoStandby(f"eligible to lead: {', '.join(eligible) or 'no other replica'}"))
-        elif self.handover.successor and (successor, cause) == self._handover_request:
-            self._transfers.append(resigned)
-        else:
-            self._cancel_transfer()
-            self._transfers.append(resigned)
-            self._begin_handover(successor, cause)
-        return resigned
+        """See `TransferDriver.transfer`."""
+        return self._transfer_driver.transfer(successor, cause)
 
     def stop(self) -> None:
-        """Transfer the leadership if this replica has it, and never claim it again."""
-        if not self._is_stopping:
-            self._is_stopping = True
-            if not self.handover.successor:
-                self._begin_handover("", ResignationCause.INELIGIBLE)
-            self.check_eligibility()
-            self.report_to_leader()  # a rollout may stop the leader next
+        """See `TransferDriver.stop`."""
+        self._transfer_driver.stop()
 
-    def _begin_handover(self, named: str, cause: ResignationCause) -> None:
-        """Let the `named` peer, or else the best standby, prepare. Then resign."""
-        self._handover_request, term = (named, cause), self._committer.term
-        successor = named or self._choose_successor()
-
-        def resign(is_prepared: bool) -> None:
-            if is_prepared or (cause is ResignationCause.CHOSEN and named in self._rank_standbys()):
-                self._resign(successor, cause)
-            elif not named:
-                self._resign(self._choose_successor(avoid=successor), cause)
-            else:
-                self._end_transfers(NoStandby(f"{named} could not prepare to lead"))
-                if self._is_stopping:
-                    self._resign(self._choose_successor(avoid=successor), ResignationCause.INELIGIBLE)
-
-        if term is not None and successor and (report := self._peers[successor][0]).takes_notices:
-            notice = HandoverNotice(term, successor, report.donor_address)
-            self.handover.begin(notice, resign, extra_seconds=self._distance.extra_seconds)
-        else:
-            self._resign(successor, cause)
-
-    def _choose_successor(self, *, avoid: str = "") -> str:
-        """Return the best standby, `avoid` only if it is the last one; an empty name if there is none."""
-        return min(self._rank_standbys(), key=lambda name: name == avoid, default="")
-
-    def _resign(self, successor: str, cause: ResignationCause) -> None:
-        self._resignation_cause = cause
-        if self._is_stopping:
-            self._dispatch(events.StopRequested(successor))
-        elif successor:
-            self._dispatch(events.TransferRequested(successor))
-        self._resignation_cause = ResignationCause.INELIGIBLE
-        if self._resignation is None:
-            lost = NoLeader("this replica no longer leads, or does not lead yet; try again")
-            self._end_transfers(lost if successor else NoStandby("eligible to lead: no other replica"))
-
-    def _cancel_transfer(self) -> None:
-        self.handover.cancel()
-        self._end_transfers(NoLeader("a later transfer of the leadership has replaced this one"))
-
-    def _end_transfers(self, error: ReplicaError | None) -> None:
-        for resigned in self._transfers:
-            if error is not None:
-                fail(resigned, error)
-            elif not resigned.done():
-                resigned.set_result(None)
-        self._transfers.clear()
+    def _note_stopped(self) -> None:
+        self.check_eligibility()
+        self.report_to_leader()  # a rollout may stop the leader next
 
     def _note_prepared(self, term: Term) -> None:
         logger.info("prepared to become the leader", extra={"after_term": term, "replica": self._name})
@@ -465,12 +390,7 @@ class ElectionDriver:
 
     def on_resigned(self, error: ReplicaError | None) -> None:
         """See `CommitterCallbacks`."""
-        resignation, self._resignation = self._resignation, None
-        if isinstance(error, Fenced):
-            is_sent = resignation is not None and self.handover.pass_on(resignation)
-            error = None if is_sent else NoLeader(f"another replica has claimed the log meanwhile: {error}")
-        self._dispatch(events.ResignationAcknowledged() if error is None else events.ResignationFailed())
-        self._end_transfers(error)
+        self._transfer_driver.on_resigned(error)
 
     # --- the election ---
 
@@ -504,8 +424,7 @@ class ElectionDriver:
         successor = self.reachability.choose_successor(self._peers, clock.monotonic())
         if successor is not None:
             logger.warning("most peers can't reach this leader, so it hands over", extra={"successor": successor})
-            self._cancel_transfer()
-            self._resign(successor, ResignationCause.UNREACHABLE)
+            self._transfer_driver.resign_now(successor, ResignationCause.UNREACHABLE)
 
     def check_eligibility(self) -> None:
         """Update `is_eligible`. A leader that is no longer eligible resigns."""
@@ -514,7 +433,8 @@ class ElectionDriver:
         is_current = self._committer.term is not None or self._staleness_seconds() <= self._max_staleness_seconds()
         is_fit = self._state.verdict.lead.allows(does_already=self._committer.term is not None)
         may_lead = self._state.has_map and self._state.ownership.may_write and is_fit
-        is_eligible = is_current and may_lead and (not self._is_stopping or bool(self.handover.successor))
+        has_stopped = self._transfer_driver.is_stopping and not self.handover.successor
+        is_eligible = is_current and may_lead and not has_stopped
         if is_eligible != self.is_eligible:
             self.is_eligible, self._has_followed_leader = is_eligible, False
             self._dispatch(events.EligibilityChanged(is_eligible))
@@ -615,13 +535,12 @@ class ElectionDriver:
                     "stepped down as the leader", extra={"term": term, "replica": self._name, "reason": reason.value}
                 )
                 self._committer.end_term(f"this replica is no longer the leader ({reason.value})")
-                if self.handover.successor:
+                if self.handover.successor:  # `end` dispatches an event, so it must follow this step
                     asyncio.get_running_loop().call_soon(self.handover.end)
             case events.SendHeartbeat(term):
                 self._committer.send_heartbeat(term)
-            case events.SendResignation(term, claim, successor):
-                self._resignation = Resignation(term, claim, successor, self._resignation_cause)
-                self._committer.resign(self._resignation)
+            case events.SendResignation():
+                self._transfer_driver.send_resignation(effect)
             case _:
                 assert_never(effect)
 

@@ -4,17 +4,8 @@
 2. The successor checks the topic, raises the epoch, and reports this. The other followers connect to the successor.
 3. The leader resigns. The successor reads the resignation, and appends its claim under the prepared epoch.
 
-| event | the leader |
-|---|---|
-| the successor runs an earlier release, or there is none | resigns at once |
-| a successor of its own choice is not prepared in time, or no longer eligible | resigns in favor of another standby |
-| the same, in a move to another zone | stays |
-| a person's choice is no longer eligible | stays, unless it stops |
-| a person's choice is not prepared in time | resigns in its favor |
-| a person requests another transfer | starts again with the new successor |
-| the prepared epoch fences the leader, unlike on Apache Kafka | sends its resignation in a second notice |
-
-These steps decide only when the leader resigns. Invariant 9 of `core/leadership/election.py` makes the epoch safe.
+`transfer_driver.py` handles a successor that does not prepare. Invariant 9 of `core/leadership/election.py` makes the
+epoch safe.
 """
 
 import asyncio
@@ -69,7 +60,7 @@ class PreparedHandover:
             self.end(is_prepared=report.is_eligible)
 
     def end(self, *, is_prepared: bool = False) -> None:
-        """Resign now, if a successor is awaited."""
+        """End the wait, if there is one, and call its `resign`."""
         wait = self._wait
         self.cancel()
         if wait is not None:
