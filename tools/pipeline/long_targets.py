@@ -24,6 +24,7 @@ def list_long_stages(options: Options) -> list[LongStage]:
     e2e = options.pytest("e2e slow", 4500, "tests/e2e", "-m", "slow or last")
     system = options.pytest("system slow", 900, "tests/system", "-m", "slow")
     chaos_checks = options.pytest("chaos slow", 1400, "tests/chaos", "-m", "slow")
+    scenarios = options.pytest("simulation slow", 300, "tests/simulation", "-m", "slow")
     demos = [make("demo", 300), make("demo-undo", 60), make("demo-kubernetes", 180)]
     own_compiler = ("image", "--tag", "localhost/sharedlogkv:standalone", "--build-arg", "COMPILE=1")
     return [
@@ -52,6 +53,7 @@ def list_long_stages(options: Options) -> list[LongStage]:
         LongStage("far-kafka", (*local, builds.KAFKA), [python("far Kafka", 800, "tests.far_kafka", "--seconds=600")]),
         LongStage("models", (builds.VENV,), [python("long models", 900, "tests.models", "long")]),
         LongStage("fuzz", (), [make("fuzz", 2000, *_HALF_AN_HOUR)]),
+        LongStage("scenarios", (builds.VENV, builds.CHECKERS), [scenarios]),
         LongStage("simulation", (), [make("simulate-replicas", 2100, *_HALF_AN_HOUR)]),
     ]
 

@@ -75,6 +75,7 @@ def test_the_long_tests_have_what_the_rest_leaves_out():
     for quick, slow in suites.items():
         assert rest[quick][-2].startswith("not slow")
         assert long[slow][-2].startswith("slow")
+    assert long["simulation slow"][-4:-1] == ("tests/simulation", "-m", "slow")
     for path in REPOSITORY.glob("tests/control_plane/test_*.py"):
         is_named = any(str(path.relative_to(REPOSITORY)) in command for command in long.values())
         assert is_named == ("mark.slow" in path.read_text()), path
