@@ -20,7 +20,7 @@ from tests.bench.api_server import ApiServer
 from tests.bench.errors import BenchError
 from tests.bench.figures import Figure, compare_sides
 from tests.bench.group import Group
-from tests.bench.rounds import run_rounds, run_together, select
+from tests.bench.rounds import run_rounds, select
 from tests.bench.sides import run_sides
 from tests.support.replica.client import ReplicaClient
 
@@ -39,7 +39,7 @@ _LISTED_NAMESPACE: Final = "listed"
 def measure(site):
     """Yield the rate of creations, the time of a start, and the latency of writes beside watches and lists."""
     with run_sides(site, "kubernetes", size=3) as sides, ExitStack() as stack:
-        servers = {name: stack.enter_context(ApiServer(site.folder, side)) for name, side in sides.items()}
+        servers = {name: ApiServer(site.folder, side) for name, side in sides.items()}
 
         def run_on_all(title, run, *, warms_up=False):
             site.say(f"{ROUNDS} rounds: {title}")
@@ -48,7 +48,8 @@ def measure(site):
         def compare(name, title, unit, runs):
             return compare_sides(runs, name=f"kubernetes-{name}", title=f"kube-apiserver: {title}", unit=unit)
 
-        run_together(servers, ApiServer.await_ready)
+        for server in servers.values():
+            stack.enter_context(server).await_ready()
         yield compare("create", "objects created", "/s", run_on_all("creations", _create_share, warms_up=True))
         yield compare("start", f"start with {OBJECTS:,} objects", "s", run_on_all("starts", ApiServer.time_restart))
         for server in servers.values():

@@ -68,8 +68,8 @@ def measure_round_trip_ms(zone: int, other: int) -> float:
 @contextmanager
 def _delay_arrivals(zone: int, folder: Path) -> Iterator[None]:
     launcher = find_place(zone).launcher
-    # A real network does not wait for a processor, so the program has the highest priority.
-    command = [*launcher, "nice", "--adjustment=-39", str(_PROGRAM), str(1000 * ROUND_TRIP_MS // 2)]
+    # A real network does not wait for a processor, so the program has real-time priority.
+    command = [*launcher, "chrt", "--fifo", "1", str(_PROGRAM), str(1000 * ROUND_TRIP_MS // 2)]
     senders = ",".join(layout.broker_ip(other) for other in ZONES if other != zone)
     iptables = (*launcher, require_program("iptables"), "--table", "mangle")
     rule = ("INPUT", "--source", senders, "--jump", "NFQUEUE", "--queue-num", "0", "--queue-bypass")
