@@ -9,7 +9,7 @@ from tests.upgrade.releases import Release
 from tools.commands import CommandFailed, run
 from tools.project import REPOSITORY
 
-_COMPILERS = ("tools.replica_program", "tests.support.replica_program")  # the second is that of a98a1b3
+_COMPILERS = ("tools.replica_program", "tests.support.replica_program")  # a98a1b3 has the second
 _COMPILE_SECONDS = 1800.0
 
 

@@ -90,7 +90,7 @@ def summarize_runs(runs: Sequence[float], *, name: str, title: str, unit: str, *
 
 
 def compare_sides(runs: Runs[float], *, peer: str = ETCD, **fields: Any) -> Figure:
-    """Return the figure of our runs, beside those of the side `peer` and of the baseline if they have run."""
+    """Return the figure of our runs. It includes the side `peer` and the baseline, if they have run."""
     ours = runs[OURS]
     if peers := runs.get(peer):
         ratio = paired_ratio(ours, peers) if min(*ours, *peers) > 0 else None
