@@ -126,6 +126,7 @@ class HttpConnection(ServedConnection):
         self._decision: FutureLike | None = None  # the wait of `RequestParser.undecided`
         self._is_ending = False  # no request may wait for long
         self._is_pipelined = False  # then it does not move, because requests behind the last one would be lost
+        self._is_advance_due = False
 
         self._read_paused = False
         self._read_paused_at = 0.0
@@ -395,6 +396,14 @@ class HttpConnection(ServedConnection):
 
     def _continue(self, _: FutureLike) -> None:
         """Continue after a pending response has become ready: send responses in order, and begin further requests."""
+        if not (self._waiting or self._unparsed):
+            self._respond_and_advance()
+        elif not self._is_advance_due:  # A pipelined read must see the write, which a leader applies after this call.
+            self._is_advance_due = True
+            asyncio.get_running_loop().call_soon(self._respond_and_advance)
+
+    def _respond_and_advance(self) -> None:
+        self._is_advance_due = False
         if self._respond_in_order():
             self._advance()
 

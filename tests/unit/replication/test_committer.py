@@ -280,20 +280,20 @@ async def test_clients_that_write_again_after_each_answer_share_one_batch() -> N
 
 
 @pytest.mark.asyncio
-async def test_the_callback_of_a_write_runs_in_the_turn_of_its_acknowledgement(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_write_is_answered_and_then_applied_in_one_turn(monkeypatch: pytest.MonkeyPatch) -> None:
     async with bench() as made:
         await made.take_over()
         append, events = made.committer._append, []
 
         async def append_and_mark_next_turn(batch: object) -> Offset:
             first = await append(batch)
-            asyncio.get_running_loop().call_soon(events.append, "next turn")
+            asyncio.get_running_loop().call_soon(lambda: events.append(("next turn", len(made.follower.state.store))))
             return first
 
         def note_state(_: object) -> None:
-            events.append({"keys": len(made.follower.state.store), "in flight": made.committer.in_flight})
+            events.append(("callback", len(made.follower.state.store)))
 
         monkeypatch.setattr(made.committer, "_append", append_and_mark_next_turn)
         made.write(put(b"a", b"1")).add_done_callback(note_state)
         await eventually(lambda: len(events) == 2)
-        assert events == [{"keys": 1, "in flight": None}, "next turn"]
+        assert events == [("callback", 0), ("next turn", 1)]

@@ -22,7 +22,6 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from sharedlogkv_replica.aio import clock
-from sharedlogkv_replica.aio.same_turn import SameTurn
 from sharedlogkv_replica.core.records import Offset
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.errors import Fenced, LogRefused, LogUnavailable, OutcomeUnknown, RecordTooLarge, ReplicaError
@@ -189,20 +188,12 @@ class Committer(abc.ABC):
         self._in_flight.begin(batch, is_leading=is_leading)
         try:
             first = await self._append(batch)
-            with SameTurn():  # the responses leave at its end
-                last = self._in_flight.succeed(batch, first, sent_at, self._appended_ms())
-                self._end_batch()
+            return self._in_flight.succeed(batch, first, sent_at, self._appended_ms())
         except APPEND_ERRORS as error:
             self._in_flight.fail(batch, error, sent_at)
             raise
         finally:
-            self._end_batch()
-        return last
-
-    def _end_batch(self) -> None:
-        """Note that no batch is in flight. A second call does nothing."""
-        if self._busy_since is not None:
-            self._state.load.book_to(WRITES)  # for the responses; applying the batch has changed the account
+            self._state.load.book_to(WRITES)  # applying the batch has changed the account
             self._busy_since = None
             self._in_flight.end()
 

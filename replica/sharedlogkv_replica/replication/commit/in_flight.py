@@ -10,6 +10,9 @@ The result of the append decides about the writes, and about the claim:
 | `OutcomeUnknown` with a term | wait until the log shows the outcome (`replication/commit/in_doubt.py`) | lost |
 | `OutcomeUnknown` without a term | fail with this error | there is none |
 
+The responses leave before the map applies the batch, so clients do not wait for that work. Both happen in one step of
+the event loop, so every later request finds the batch in the map. A write's callback does not, as at a follower.
+
 After a failure, the next batch tests the log, and new writes are refused until it ends (a half-open circuit breaker).
 If a batch of several writes is too large for the log, its writes are sent again in smaller batches.
 
@@ -19,6 +22,7 @@ For each batch, `committer.py` calls `begin`, then `succeed` or `fail` unless it
 import asyncio
 
 from sharedlogkv_replica.aio import clock
+from sharedlogkv_replica.aio.same_turn import SameTurn
 from sharedlogkv_replica.core.control_records import BatchHeader, decode_control_record
 from sharedlogkv_replica.core.keys import is_own_record, is_reserved, is_user_key
 from sharedlogkv_replica.core.records import Offset, Position
@@ -106,7 +110,7 @@ class InFlightBatch:
             self._in_doubt.fail_all("the log was replaced")
             raise OutcomeUnknown("the log was replaced while the batch was on its way")
         end = first + len(batch.entries)
-        self.failure = None
+        self.failure = queue.outage = None
         seconds = clock.monotonic() - sent_at
         queue.upload_rate.note_acknowledged(queue.taken_bytes if batch.writes else 0, seconds)
         most_records = max(BATCH_RECORDS, min(int(seconds * RECORDS_PER_APPEND_SECOND), MAX_BATCH_RECORDS))
@@ -116,8 +120,8 @@ class InFlightBatch:
         )
         revision_base = end - len(batch.writes) if header is None else 0  # a leader's writes have their revisions
         is_map_as_planned = Position(first) == batch.position and batch in self._in_doubt  # not advanced, not dropped
-        # Callbacks run later, after the map has applied the batch.
-        self._in_doubt.batch_written(batch, revision_base)
+        with SameTurn():  # the responses leave at its end
+            self._in_doubt.batch_written(batch, revision_base)
         if header is not None:
             self._builder.committed_offset = Offset(end - 1)
             self._builder.committed_revision = header.revision
