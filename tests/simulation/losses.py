@@ -12,6 +12,7 @@ keeps running. Its peers can reach it if any of them has missed the records: oth
 The losses also stay within these limits of the guarantees:
 
 - A digest follows a lost middle. Otherwise it looks like compaction.
+- A digest follows a lost beginning if the keeper has a fault. Otherwise the log names no peer to a new replica.
 - No former leader has a batch on its way when a tail takes the claim of its successor, and with it the fence.
 - The keeper can report its map in the log before it is paused beside an incomplete replica.
 - No replica starts between the loss of the only trace of users and the keeper's report.
@@ -208,7 +209,8 @@ class Losses:
             for replica in [replica for replica, fate in fates.items() if fate is _Fate.BEHIND]:
                 stack.enter_context(replica.cut_from_log())
             end = await self._write_doomed_records(5 if has_straggler else self._chance.choice((0, 1, 3)))
-            if loss in (Loss.MIDDLE, Loss.BAD_COPY):
+            is_keeper_silent = loss is Loss.BEGINNING and fates[scene.keeper] is not _Fate.NONE
+            if loss in (Loss.MIDDLE, Loss.BAD_COPY) or is_keeper_silent:
                 check = scene.keeper.app.replica.state.digest_check
                 await self._store.until(lambda: check.matched_at >= end, "a digest")
             scene.world.note(f"{loss}: offsets {start} to {end}; the keeper is {scene.keeper.name}")
