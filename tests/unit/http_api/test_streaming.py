@@ -107,5 +107,6 @@ async def test_open_and_pipelined_long_polls_are_answered_when_the_connection_is
     connection.data_received(POLL + POLL + NOW)
     end(connection)
     await turn()
+    await turn()  # for the second poll
     assert bodies(transport.output) == [b"interrupted", b"interrupted", b"now"]
     assert transport.ended or transport.closed
