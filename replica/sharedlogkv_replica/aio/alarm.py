@@ -32,7 +32,7 @@ class Alarm:
         return self._loop
 
     def set_after(self, seconds: float) -> None:
-        """Replace the deadline by one that is `seconds` from now."""
+        """Set the deadline to `seconds` from now."""
         self.set(self.loop.time() + seconds)
 
     def set(self, deadline: float) -> None:

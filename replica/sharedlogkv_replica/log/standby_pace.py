@@ -1,7 +1,7 @@
 """Lets a replica without clients fetch several batches at once.
 
-A fetch costs the replica and the broker about as much as the append costs the leader, however small the batch is. That
-buys nothing if nobody looks at the map. So in a long series of batches, such a replica rests between two fetches.
+A fetch costs the replica and the broker about as much as the append costs the leader, however small the batch is. A
+replica without clients gains nothing from prompt fetches. So in a long series of batches, it rests between them.
 
 A request of a client, an open watch, or the notice of a handover ends the rest and the series. So only the
 first `eventual` read in a series can see an older map because of a rest, by `REST_SECONDS` at most.

@@ -401,11 +401,11 @@ class Follower:
                     self.state.load.wait_for_batch()
                     consecutive_batches = 0
                     async for batch in batches:
-                        self.state.load.end_wait()
                         if self._outages:
                             self._end_outage("read")
                         if self._may_be_other_log(batch):
                             self._check_id(await self._log.identify())
+                        self.state.load.end_wait()  # not earlier: shedding reads would not hasten the log's answer
                         self._gate.hold(batch)
                         if self._gate.may_need_replay:
                             await self._gate.require_last_copy()
