@@ -67,8 +67,6 @@ def _observe_cuts(site: Site, program: Sequence[str]) -> list[float]:
 
 def _observe_cut(replicas: Sequence[Replica], *, prefix: str) -> float:
     def find_leader() -> list[Replica] | None:
-        if any(replica.awaits_move for replica in replicas):
-            return None
         return leaders(replicas) if len({replica.term for replica in replicas}) == 1 else None
 
     [leader] = wait_until(find_leader, what="all replicas to agree on a leader", timeout_seconds=_RECOVERY_SECONDS)
