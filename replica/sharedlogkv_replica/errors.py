@@ -221,7 +221,7 @@ class LogUnavailable(ReplicaError):
 
 
 class ShareUsedUp(LogUnavailable):
-    """A write is refused because of its own user's other writes (`core/shares.py`). Nothing was written."""
+    """A write is refused because of its own user's other writes (`core/tenants/shares.py`). Nothing was written."""
 
 
 class NoLeader(ReplicaError):

@@ -26,7 +26,7 @@ from sharedlogkv_replica.aio.tls_server import TlsServer
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.core.leadership.leader_view import Role
-from sharedlogkv_replica.core.storage.quotas import Quotas
+from sharedlogkv_replica.core.tenants.quotas import Quotas
 from sharedlogkv_replica.errors import PeerFault
 from sharedlogkv_replica.grpc_server.call import Method
 from sharedlogkv_replica.grpc_server.status import CODE_NAMES
@@ -34,12 +34,12 @@ from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.peers.counters import PeerCounters
 from sharedlogkv_replica.ports.counters import PortCounters
 from sharedlogkv_replica.replication.leadership.write_router import WriteRouter
-from sharedlogkv_replica.replication.quota_status import label_of
 from sharedlogkv_replica.replication.replica import COMPILED, VERSION, Replica
 from sharedlogkv_replica.replication.resources.cgroup import read_cpu_limit
 from sharedlogkv_replica.replication.resources.meter import Meter
 from sharedlogkv_replica.replication.start.donor import Result
 from sharedlogkv_replica.replication.start.exchange import Failure
+from sharedlogkv_replica.replication.tenants.quota_status import label_of
 from sharedlogkv_replica.service.audit import AuditLog
 from sharedlogkv_replica.service.counters import Histogram, ServiceCounters
 

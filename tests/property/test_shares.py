@@ -6,7 +6,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from sharedlogkv_replica.aio.turns import Turns
-from sharedlogkv_replica.core.shares import NO_TENANT, Pool
+from sharedlogkv_replica.core.tenants.shares import NO_TENANT, Pool
 
 CAPACITIES = st.integers(100, 10**9)
 

@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Final, Protocol, final
 
 from sharedlogkv_replica.aio.completion import FutureLike
-from sharedlogkv_replica.core.shares import NO_TENANT, Pool
+from sharedlogkv_replica.core.tenants.shares import NO_TENANT, Pool
 from sharedlogkv_replica.errors import NotReady, Overloaded, Undecided
 from sharedlogkv_replica.grpc_server.status import DEADLINE_EXCEEDED, OK, StatusError
 from sharedlogkv_replica.ports.deferred_job import DeferredJob
@@ -25,7 +25,7 @@ from sharedlogkv_replica.ports.transfers import Room, Transfers
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.session import Session
-from sharedlogkv_replica.service.tenants import require_share
+from sharedlogkv_replica.service.tenants.shares import require_share
 
 NO_DEADLINE: Final = float("inf")
 STALLED_SECONDS: Final = 3.0

@@ -4,7 +4,7 @@ from typing import Final, final
 
 from sharedlogkv_replica.aio.long_work import Job
 from sharedlogkv_replica.core.health.memory_budget import LARGE_BYTES
-from sharedlogkv_replica.core.shares import NO_TENANT
+from sharedlogkv_replica.core.tenants.shares import NO_TENANT
 from sharedlogkv_replica.ports.transfers import Room, Transfers
 from sharedlogkv_replica.service.session import Session
 

@@ -10,7 +10,7 @@
 | a large request body | 503 |
 | a client that has not read, or not completed its input, for `Limits.hold_timeout_seconds` | is ended |
 
-A tenant has no room once its share is used up (`core/shares.py`). Then these rules apply to its connections alone.
+A tenant has no room once its share is used up (`core/tenants/shares.py`). Then these rules apply to its connections alone.
 Clients send input without waiting for room, and a result may have any size. So one tenant can exceed its share, and the
 others do not wait for this excess.
 
@@ -25,7 +25,7 @@ from typing import Final, Protocol, final
 
 from sharedlogkv_replica.aio.long_work import Job, WorkQueue
 from sharedlogkv_replica.core.health.memory_budget import MIN_TRANSFER_BYTES, MemoryBudget
-from sharedlogkv_replica.core.shares import Pool
+from sharedlogkv_replica.core.tenants.shares import Pool
 from sharedlogkv_replica.ports.read_limiter import ReadLimiter
 
 _PIECE_EXTRA_BYTES: Final = MIN_TRANSFER_BYTES * 3 // 2

@@ -47,7 +47,7 @@ from sharedlogkv_replica.replication.start.donor import SnapshotDonor
 from sharedlogkv_replica.replication.start.peer_start import PeerStart, PeerStartSettings
 from sharedlogkv_replica.replication.start.progress import Source, StartProgress
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
-from sharedlogkv_replica.replication.state.quota_keeper import QuotaKeeper
+from sharedlogkv_replica.replication.tenants.quota_keeper import QuotaKeeper
 from sharedlogkv_replica.replication.write_path import VALUE_OVERHEAD_BYTES, build_write_path
 
 VERSION: Final = __version__

@@ -70,8 +70,8 @@ from typing import Final
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.control_records import Ownership, Restore, RestorePhase
 from sharedlogkv_replica.replication.leadership.leader_mode import describe_leader
-from sharedlogkv_replica.replication.quota_status import describe_quotas
 from sharedlogkv_replica.replication.replica import VERSION, Replica
+from sharedlogkv_replica.replication.tenants.quota_status import describe_quotas
 
 FEATURES: Final = (
     "maxTxnOps",

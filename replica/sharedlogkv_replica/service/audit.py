@@ -16,7 +16,7 @@ import logging
 from typing import Final
 
 from sharedlogkv_replica.aio import clock
-from sharedlogkv_replica.core.access.token_bucket import TokenBucket
+from sharedlogkv_replica.core.tenants.rate_limiter import TokenBucket
 from sharedlogkv_replica.errors import AccessDenied, DenialReason, printable
 from sharedlogkv_replica.service.call import Call
 

@@ -20,7 +20,7 @@ from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.reads import Reads
 from sharedlogkv_replica.service.state import StoreState
-from sharedlogkv_replica.service.tenants import tenant_of
+from sharedlogkv_replica.service.tenants.shares import tenant_of
 from sharedlogkv_replica.service.transaction_rights import require_branch_rights
 
 

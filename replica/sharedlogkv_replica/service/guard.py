@@ -12,8 +12,8 @@ from typing import Final, NoReturn, final
 from sharedlogkv_replica.core.access.access_policy import NO_LIMITS, AccessPolicy
 from sharedlogkv_replica.core.access.authentication import Authenticated, Credentials, authenticate, is_token_of
 from sharedlogkv_replica.core.access.authorization import Action, Caller, KeyRange, is_allowed, key_end
-from sharedlogkv_replica.core.shares import NO_TENANT, Pool
 from sharedlogkv_replica.core.storage.store import NO_LIMIT
+from sharedlogkv_replica.core.tenants.shares import NO_TENANT, Pool
 from sharedlogkv_replica.errors import AccessDenied, DenialReason, printable
 from sharedlogkv_replica.service.audit import AuditLog
 from sharedlogkv_replica.service.call import Call
@@ -21,7 +21,7 @@ from sharedlogkv_replica.service.clock import CoarseClock
 from sharedlogkv_replica.service.logins import Logins
 from sharedlogkv_replica.service.permissions import Permission, require_permission
 from sharedlogkv_replica.service.session import Session, Usage
-from sharedlogkv_replica.service.tenants import tenant_of
+from sharedlogkv_replica.service.tenants.shares import tenant_of
 
 MAX_CACHED_CREDENTIALS: Final = 4096
 

@@ -15,7 +15,7 @@ from sharedlogkv_replica.core.changes.moments import Moment, find_revision_at
 from sharedlogkv_replica.core.past.change_scan import ChangeScan, Hole, HoleCause
 from sharedlogkv_replica.core.past.past_scan import Change, PastScan, ScanRefusal, ScanStep, ScanTarget
 from sharedlogkv_replica.core.records import START, Batch, Position, Revision
-from sharedlogkv_replica.core.shares import Pool
+from sharedlogkv_replica.core.tenants.shares import Pool
 from sharedlogkv_replica.core.times import format_time
 from sharedlogkv_replica.errors import (
     AccessDenied,
@@ -31,7 +31,7 @@ from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.replication.resources.load import READS
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.guard import Guard
-from sharedlogkv_replica.service.tenants import require_share, tenant_of
+from sharedlogkv_replica.service.tenants.shares import require_share, tenant_of
 
 MAX_SCANS: Final = 2
 """Limit of one tenant's scans, and of the admins' scans. Each takes a connection, and a share of the processor."""

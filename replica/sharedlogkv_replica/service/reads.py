@@ -31,7 +31,7 @@ from sharedlogkv_replica.service.permissions import WRITER
 from sharedlogkv_replica.service.read_waits import ReadOptions, ReadWaits
 from sharedlogkv_replica.service.sizes import measure_for
 from sharedlogkv_replica.service.state import StoreState
-from sharedlogkv_replica.service.tenants import tenant_of
+from sharedlogkv_replica.service.tenants.shares import tenant_of
 
 SHED_REASON: Final = (
     "the map would fall behind the log by more than reads.shedAtLagSeconds; retry later, or on another replica"

@@ -7,9 +7,9 @@ from typing import Any, final
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.access.access_policy import CallerLimits
 from sharedlogkv_replica.core.access.authentication import ClientCertificate, Credentials
-from sharedlogkv_replica.core.access.token_bucket import TokenBucket
 from sharedlogkv_replica.core.records import Revision
-from sharedlogkv_replica.core.shares import NO_TENANT
+from sharedlogkv_replica.core.tenants.rate_limiter import TokenBucket
+from sharedlogkv_replica.core.tenants.shares import NO_TENANT
 
 
 @final

@@ -20,7 +20,7 @@ from sharedlogkv_replica.core.changes.moments import Moment
 from sharedlogkv_replica.core.health.memory_budget import MIN_TRANSFER_BYTES
 from sharedlogkv_replica.core.reads.token import Token
 from sharedlogkv_replica.core.records import Revision
-from sharedlogkv_replica.core.shares import Pool
+from sharedlogkv_replica.core.tenants.shares import Pool
 from sharedlogkv_replica.errors import AccessDenied, DenialReason, HistoryGone, Overloaded, TokenOfAnotherLog
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.replication.resources.load import READS
@@ -29,7 +29,7 @@ from sharedlogkv_replica.service.counters import ServiceCounters
 from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.long_poll import LongPoll
 from sharedlogkv_replica.service.past import find_revision_in_history
-from sharedlogkv_replica.service.tenants import require_share, tenant_of
+from sharedlogkv_replica.service.tenants.shares import require_share, tenant_of
 
 Start: TypeAlias = Revision | Token | Moment | Literal["now", "oldest"]
 """A watch shows the events after this revision or moment."""

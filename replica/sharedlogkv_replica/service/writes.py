@@ -3,7 +3,7 @@
     `check` -> `send` -> `take_result`
 
 A protocol may wait between `check` and `send`, until the memory budget has room for `CheckedWrite.result_bytes`. Then
-it calls `confirm` first. The write of a caller with `writeBytesPerSecond` may wait after `send` (`write_limiter.py`).
+it calls `confirm` first. The write of a caller with `writeBytesPerSecond` may wait after `send` (`tenants/`).
 """
 
 from typing import final
@@ -33,14 +33,14 @@ from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.counters import ServiceCounters
 from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.permissions import is_admin
-from sharedlogkv_replica.service.refusal_brake import RefusalBrake
 from sharedlogkv_replica.service.request_ids import build_request_id
 from sharedlogkv_replica.service.result_sizes import estimate_result_bytes
 from sharedlogkv_replica.service.sizes import hide_sizes
 from sharedlogkv_replica.service.state import StoreState
-from sharedlogkv_replica.service.tenants import tenant_of
+from sharedlogkv_replica.service.tenants.refusal_brake import RefusalBrake
+from sharedlogkv_replica.service.tenants.shares import tenant_of
+from sharedlogkv_replica.service.tenants.write_limiter import WriteLimiter
 from sharedlogkv_replica.service.transaction_rights import hide_unreadable, require_rights
-from sharedlogkv_replica.service.write_limiter import WriteLimiter
 
 
 @final

@@ -21,10 +21,10 @@ from sharedlogkv_replica.core.snapshot.superseded_records import SupersededRecor
 from sharedlogkv_replica.core.storage.entry_hash import RunningSum
 from sharedlogkv_replica.core.storage.key_index import KeyIndex
 from sharedlogkv_replica.core.storage.own_records import OwnRecords
-from sharedlogkv_replica.core.storage.quotas import Quota, Quotas
 from sharedlogkv_replica.core.storage.sharded_dict import ShardedDict
 from sharedlogkv_replica.core.storage.sorted_map import SortedMap
 from sharedlogkv_replica.core.storage.store import Store
+from sharedlogkv_replica.core.tenants.quotas import Quota, Quotas
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
 from sharedlogkv_replica.replication.state.map_parts import MapParts
 

@@ -16,7 +16,7 @@ from sharedlogkv_replica.replication.resources.load import LoadMeter
 from sharedlogkv_replica.replication.start.loader import SnapshotLoader
 from sharedlogkv_replica.replication.start.writer import SnapshotWriter
 from sharedlogkv_replica.replication.state.applied_state import AppliedState, read_moment
-from sharedlogkv_replica.replication.state.quota_keeper import QuotaKeeper
+from sharedlogkv_replica.replication.tenants.quota_keeper import QuotaKeeper
 from tests.support.log.memory import MemoryBroker
 from tests.support.replica.meter import FixedMeter
 from tests.support.replica.snapshot_contents import describe

@@ -1,6 +1,6 @@
 """The rate limit."""
 
-from sharedlogkv_replica.core.access.token_bucket import TokenBucket
+from sharedlogkv_replica.core.tenants.rate_limiter import TokenBucket
 
 
 def drain(bucket: TokenBucket, now: float) -> int:

@@ -15,9 +15,9 @@ from typing import Final, final
 
 from sharedlogkv_replica.core.changes.history import History, revision_of_event
 from sharedlogkv_replica.core.records import Revision
-from sharedlogkv_replica.core.shares import NO_TENANT
 from sharedlogkv_replica.core.storage.key_index import KeyIndex
 from sharedlogkv_replica.core.storage.store import Store, Versioned, WithOrigin
+from sharedlogkv_replica.core.tenants.shares import NO_TENANT
 
 MAX_VIEWS: Final = 64
 _VIEW_KEY_BYTES: Final = 100  # all cached views together take about as much memory as the history may

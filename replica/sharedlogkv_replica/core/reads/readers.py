@@ -11,8 +11,8 @@ from sharedlogkv_replica.core.changes.past_view import PastView, PastViews
 from sharedlogkv_replica.core.reads.compares import SelectedSteps
 from sharedlogkv_replica.core.reads.ranges import STEP_KEYS, RangeScan, check_revision
 from sharedlogkv_replica.core.records import Revision
-from sharedlogkv_replica.core.shares import NO_TENANT
 from sharedlogkv_replica.core.storage.store import Store
+from sharedlogkv_replica.core.tenants.shares import NO_TENANT
 from sharedlogkv_replica.core.writes.branches import Branch, Range, RangeResult, StepResult
 from sharedlogkv_replica.core.writes.transactions import BranchResult
 from sharedlogkv_replica.errors import HistoryGone, Overloaded, RevisionCompacted, TransactionTooLarge

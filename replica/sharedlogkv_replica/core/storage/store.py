@@ -22,8 +22,8 @@ from sharedlogkv_replica.core.storage.entry_hash import RunningSum, hash_entry
 from sharedlogkv_replica.core.storage.foreign_records import ForeignRecords
 from sharedlogkv_replica.core.storage.garbage import Garbage
 from sharedlogkv_replica.core.storage.own_records import OwnRecords
-from sharedlogkv_replica.core.storage.quotas import Quota, Quotas
 from sharedlogkv_replica.core.storage.sorted_map import SortedMap
+from sharedlogkv_replica.core.tenants.quotas import Quota, Quotas
 
 Event: TypeAlias = tuple[bytes, bytes, bytes | None, WithOrigin | None, PackedOrigin]
 """One change of the map: key, header `slkv-rev`, value (None for a deletion), the replaced entry, and origin."""

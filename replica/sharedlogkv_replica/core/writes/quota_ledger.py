@@ -1,4 +1,4 @@
-"""Decides whether the transactions of one batch fit the quotas (`core/storage/quotas.py`).
+"""Decides whether the transactions of one batch fit the quotas (`core/tenants/quotas.py`).
 
 Only the net effect of a transaction counts. It fails if it makes the keys of a range larger, and leaves them above
 their quota. So a deletion always passes, and so does a write that keeps the size, even in a range above its quota.
@@ -9,8 +9,8 @@ have a limit of their own: they may take as many bytes as these quotas allow for
 
 from typing import Final, final
 
-from sharedlogkv_replica.core.storage.quotas import Quota
 from sharedlogkv_replica.core.storage.store import LEASE_OVERHEAD_BYTES, Store, prefix_end
+from sharedlogkv_replica.core.tenants.quotas import Quota
 from sharedlogkv_replica.errors import QuotaExceeded, printable
 
 MIN_USER_LEASES: Final = 32

@@ -1,10 +1,10 @@
-"""The share of each tenant in the idempotency window (`core/shares.py`).
+"""The share of each tenant in the idempotency window (`core/tenants/shares.py`).
 
 The log does not name the user of a request. So a leader knows only the holdings of the requests that it has planned
 itself. After a failover, the shares begin again in the room that is left.
 """
 
-from sharedlogkv_replica.core.shares import Pool
+from sharedlogkv_replica.core.tenants.shares import Pool
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.writes.transactions import Transaction
 from sharedlogkv_replica.errors import LogUnavailable, ShareUsedUp

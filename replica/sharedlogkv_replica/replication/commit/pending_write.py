@@ -10,7 +10,7 @@ from collections.abc import Callable
 from typing import Final
 
 from sharedlogkv_replica.aio.completion import CompletionQueue, Promise
-from sharedlogkv_replica.core.shares import NO_TENANT
+from sharedlogkv_replica.core.tenants.shares import NO_TENANT
 from sharedlogkv_replica.core.writes.account_changes import AccountChange, change_bound_bytes
 from sharedlogkv_replica.core.writes.branch_rules import branch_bound_bytes
 from sharedlogkv_replica.core.writes.branches import Branch
@@ -72,7 +72,7 @@ class PendingWrite(Promise[WriteResult]):
 
     Attributes:
         size_bytes: size of the transaction, for the limits of queues and connections.
-        tenant: the tenant in whose share of a queue it counts (`core/shares.py`).
+        tenant: the tenant in whose share of a queue it counts (`core/tenants/shares.py`).
         is_in_batch: True while the write is in a batch that was sent to the log.
         has_unknown_attempt: True if an earlier attempt may have written it.
         last_leader: the leader to which the write router has sent it last; None before.

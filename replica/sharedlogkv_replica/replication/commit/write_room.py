@@ -1,8 +1,8 @@
-"""The room in a queue of writes, and the share of each tenant in it (`core/shares.py`)."""
+"""The room in a queue of writes, and the share of each tenant in it (`core/tenants/shares.py`)."""
 
 from typing import final
 
-from sharedlogkv_replica.core.shares import Pool
+from sharedlogkv_replica.core.tenants.shares import Pool
 from sharedlogkv_replica.errors import LogUnavailable, ShareUsedUp
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
 

@@ -14,8 +14,8 @@ from sharedlogkv_replica.core.changes.history import KEEPS_NONE, History, revisi
 from sharedlogkv_replica.core.changes.quiet_ranges import QuietRanges
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.records import Revision
-from sharedlogkv_replica.core.shares import NO_TENANT, Pool
 from sharedlogkv_replica.core.storage.store import Event, Store
+from sharedlogkv_replica.core.tenants.shares import NO_TENANT, Pool
 from sharedlogkv_replica.errors import HistoryGone, NotReady, Overloaded
 from sharedlogkv_replica.replication.state.watch_rounds import Rounds
 

@@ -1,7 +1,7 @@
-"""Finds the tenant of a caller, and refuses a request that exceeds its share of a pool (`core/shares.py`)."""
+"""Finds the tenant of a caller, and refuses a request that exceeds its share of a pool (`core/tenants/shares.py`)."""
 
 from sharedlogkv_replica.core.access.authorization import Caller
-from sharedlogkv_replica.core.shares import NO_TENANT, Pool
+from sharedlogkv_replica.core.tenants.shares import NO_TENANT, Pool
 from sharedlogkv_replica.errors import AccessDenied, DenialReason
 from sharedlogkv_replica.service.audit import AuditLog
 from sharedlogkv_replica.service.call import Call

@@ -5,8 +5,8 @@ from typing import Final
 
 import orjson
 
-from sharedlogkv_replica.core.storage.quotas import Quota, Quotas
 from sharedlogkv_replica.core.storage.store import prefix_end
+from sharedlogkv_replica.core.tenants.quotas import Quota, Quotas
 
 SHOWN_QUOTAS: Final = 100
 SHOWN_BYTES: Final = 32 << 10

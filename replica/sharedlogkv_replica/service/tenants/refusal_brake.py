@@ -10,7 +10,7 @@ from typing import Final, final
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import CompletionQueue, Promise
-from sharedlogkv_replica.core.access.token_bucket import TokenBucket
+from sharedlogkv_replica.core.tenants.rate_limiter import TokenBucket
 from sharedlogkv_replica.core.writes.transactions import WriteResult
 from sharedlogkv_replica.errors import AccessDenied, ShareUsedUp, StoreFull
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
