@@ -1865,6 +1865,25 @@ spec:
                       description: >-
                         Name the user of each change in the topic, and so in the history and in backups; true if unset.
                         Names that are already recorded stay. A change replaces the pods.
+                encryption:
+                  type: object
+                  description: >-
+                    Encrypts the topic. A topic is encrypted from its first record or never, so adding or removing the
+                    field takes effect when kubectl slkv rescue moves the store to a new topic.
+                  required: [secretName, key]
+                  properties:
+                    secretName:
+                      <<: *secretName
+                      description: >-
+                        Secret with the keys. Each entry is 32 random bytes in base64. It must keep all of
+                        status.encryption.neededKeys. The operator never creates, owns or deletes it.
+                    key:
+                      type: string
+                      description: >-
+                        Entry of the Secret that encrypts new records. A change replaces the pods, once all of them
+                        have loaded the key.
+                      maxLength: 253
+                      pattern: *secretEntry
                 backup:
                   type: object
                   description: Scheduled backups to S3 or a compatible object storage. Removing the field deletes no backup.
@@ -1905,6 +1924,17 @@ spec:
                             type(self) == int || duration(self.lowerAscii() + '.0s') >= duration('10s') &&
                             duration(self.lowerAscii() + '.0s') <= duration('86400s')
                           message: backup.timeoutSeconds must be from 10s to 24h
+                    recipients:
+                      type: array
+                      description: >-
+                        Public keys of age, as age-keygen prints them. The private key of each can decrypt the backups.
+                        An encrypted store needs at least one.
+                      maxItems: 32
+                      x-kubernetes-list-type: atomic
+                      items:
+                        type: string
+                        maxLength: 62
+                        pattern: ^age1[02-9ac-hj-np-z]{58}$
                     destination:
                       type: object
                       description: The folder that receives the backups.
@@ -2031,6 +2061,12 @@ spec:
                         serviceAccountName: *storageAccount
                         addressingStyle: *storageAddressing
                         serverSideEncryption: *storageEncryption
+                        identitySecretRef:
+                          type: object
+                          description: Secret with a private key of age, for an encrypted backup.
+                          required: [name]
+                          properties:
+                            name: *secretName
                         allowEmpty:
                           type: boolean
                           description: Start empty if the folder has no backup. A folder that can't be read is still an error.
@@ -2206,6 +2242,31 @@ spec:
                         backupJob:
                           type: string
                           description: Name of the backup Job for this loss, which may be gone.
+                encryption:
+                  type: object
+                  description: The encryption that is in force. Unset for a plain topic.
+                  required: [secretName, key]
+                  properties:
+                    secretName:
+                      type: string
+                      description: Secret that new pods mount.
+                    key:
+                      type: string
+                      description: Entry with which new pods encrypt.
+                    neededKeys:
+                      type: array
+                      description: The keys without which the topic can't be read. Unset until a replica has read them.
+                      x-kubernetes-list-type: atomic
+                      items:
+                        type: object
+                        required: [name, id]
+                        properties:
+                          name:
+                            type: string
+                            description: Name that the key had at its first use.
+                          id:
+                            type: string
+                            description: Id that follows from the key's bytes. It is no secret.
                 rescue:
                   type: object
                   description: State of kubectl slkv rescue. Unset if no rescue runs.

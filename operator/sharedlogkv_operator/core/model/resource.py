@@ -18,6 +18,7 @@ from sharedlogkv_operator.core.autoscaler.policy import Policy
 from sharedlogkv_operator.core.errors import ResourceGone, SpecInvalid
 from sharedlogkv_operator.core.json_fields import ApiStruct, JsonObject, get_object
 from sharedlogkv_operator.core.model.backup_spec import BackupSpec, BootstrapSpec, JobTemplate
+from sharedlogkv_operator.core.model.encryption import EncryptionSpec, EncryptionStatus
 from sharedlogkv_operator.core.model.kafka_spec import KafkaSpec, SecretKey, SecretName
 from sharedlogkv_operator.core.model.spec_forms import normalize_spec
 from sharedlogkv_operator.core.model.zones import has_topology_mode
@@ -354,6 +355,7 @@ class Spec(ApiStruct, frozen=True, kw_only=True):
     tls: TlsSpec
     console: ConsoleSpec = ConsoleSpec()
     history: HistorySpec = HistorySpec()
+    encryption: EncryptionSpec | None = None
     backup: BackupSpec | None = None
     bootstrap: BootstrapSpec | None = None
     job_template: JobTemplate = JobTemplate()
@@ -517,6 +519,7 @@ class Resource(PartialResource):
         next_topic_name: the stored `topic.name` if it is not the bound topic, as during a rescue. `spec` always names
             the bound topic, so no step acts on the other one by mistake.
         grown_memory: the memory limit in `spec.resources` if the operator has put it there; see `core.memory`.
+        encryption: the encryption that is in force; None for a plain topic. See `core.topic.encryption`.
     """
 
     spec: Spec
@@ -525,6 +528,12 @@ class Resource(PartialResource):
     ignored: IgnoredFields = IgnoredFields()
     next_topic_name: str | None = None
     grown_memory: str | None = None
+    encryption: EncryptionStatus | None = None
+
+    @property
+    def encryption_secret_names(self) -> set[str]:
+        """The names of the Secrets with the topic's keys: the one in force, and the one in the spec."""
+        return {each.secret_name for each in (self.encryption, self.spec.encryption) if each is not None}
 
     @property
     def access_secret_names(self) -> list[str]:
@@ -575,7 +584,10 @@ def parse_resource(raw: JsonObject) -> Resource:
     if (seconds := spec.history.retention_seconds) is not None:
         topic = structs.replace(topic, config={**topic.config, MIN_COMPACTION_LAG: str(round(seconds * 1000))})
     spec = structs.replace(spec, topic=topic, replicas=0 if spec.suspend else spec.replicas)
-    return Resource(raw, identity, spec, binding, next_topic_name=None if name == topic.name else name)
+    stored = partial.status.get("encryption")
+    encryption = None if stored is None else _convert(stored, EncryptionStatus, path="status.encryption")
+    next_name = None if name == topic.name else name
+    return Resource(raw, identity, spec, binding, next_topic_name=next_name, encryption=encryption)
 
 
 def _parse_binding(resource: PartialResource) -> TopicBinding | None:
