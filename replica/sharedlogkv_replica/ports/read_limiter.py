@@ -1,8 +1,8 @@
 """Enforces `readBytesPerSecond`: to a tenant above its limit, the replica looks like a slow network.
 
-The bytes that a tenant's connections send add to its *debt*, which falls by the limit each second. A debt is kept as
-the time that this takes. Above `BURST_SECONDS`, the tenant's lists, large values and events wait in the queues of
-`transfers.py`, until the debt has fallen to `RESUME_SECONDS`.
+The bytes that a tenant's connections send add to its *debt*, which falls by the limit each second. Above a debt of
+`BURST_SECONDS`, the tenant's lists, large values and events wait in the queues of `transfers.py`, until the debt has
+fallen to `RESUME_SECONDS`.
 
 Short answers never wait, so that the tenant keeps its leases. They do not count while its other work waits. Otherwise
 they could stop its watches for ever.
@@ -14,28 +14,29 @@ from typing import Final, final
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.health.memory_budget import LARGE_BYTES
+from sharedlogkv_replica.core.tenants.rate_limiter import LeakyBucket, RateLimiter
 
 BURST_SECONDS: Final = 0.25
 RESUME_SECONDS: Final = BURST_SECONDS / 2
 """With `BURST_SECONDS` here, one short answer could begin the next wait before a waiting job has had its turn."""
 
-_SWEEP_SECONDS: Final = 60.0
-
 
 @final
-class _Debt:
+class _Debt(LeakyBucket):
     """The debt of one tenant.
 
     Attributes:
-        paid_at: its end, in monotonic seconds.
         timer: ends the tenant's wait; None if it does not wait.
         waits: number of its waits that have ended.
     """
 
     def __init__(self) -> None:
-        self.paid_at = 0.0
+        super().__init__()
         self.timer: asyncio.TimerHandle | None = None
         self.waits = 0
+
+    def is_idle(self, now: float) -> bool:
+        return self.timer is None and super().is_idle(now)
 
 
 @final
@@ -52,12 +53,11 @@ class ReadLimiter:
     def __init__(self, on_resume: Callable[[int], None]) -> None:
         self.find_limit: Callable[[str], int] = lambda _: 0
         self._on_resume = on_resume
-        self._debts: dict[str, _Debt] = {}
-        self._next_sweep_at = 0.0
+        self._debts = RateLimiter(_Debt)
 
     def must_wait(self, tenant: str) -> bool:
         """Return whether `tenant` is above its limit."""
-        debt = self._debts.get(tenant)
+        debt = self._debts.buckets.get(tenant)
         return debt is not None and debt.timer is not None
 
     def count(self, size_bytes: int, tenant: str) -> None:
@@ -66,28 +66,21 @@ class ReadLimiter:
         if not limit or (size_bytes < LARGE_BYTES and self.must_wait(tenant)):
             return
         now = clock.monotonic()
-        debt = self._find_debt(tenant, now)
-        debt.paid_at = max(now, debt.paid_at) + size_bytes / limit
-        if debt.paid_at - now > BURST_SECONDS:
+        debt = self._debts.find_bucket(tenant, limit, now)
+        debt.add(size_bytes, now)
+        debt_seconds = debt.find_debt_seconds(now)
+        if debt_seconds > BURST_SECONDS:
             if debt.timer is not None:
                 debt.timer.cancel()
-            debt.timer = asyncio.get_running_loop().call_later(debt.paid_at - now - RESUME_SECONDS, self._resume, debt)
+            debt.timer = asyncio.get_running_loop().call_later(debt_seconds - RESUME_SECONDS, self._resume, debt)
 
     def follow_policy(self) -> None:
         """Forget all debts, because the limits may have changed."""
-        for debt in self._debts.values():
+        for debt in self._debts.buckets.values():
             if debt.timer is not None:
                 debt.timer.cancel()
-        self._debts.clear()
+        self._debts = RateLimiter(_Debt)
         self._on_resume(0)
-
-    def _find_debt(self, tenant: str, now: float) -> _Debt:
-        if now >= self._next_sweep_at:  # some tenants may no longer exist
-            self._debts = {each: debt for each, debt in self._debts.items() if debt.paid_at > now}
-            self._next_sweep_at = now + _SWEEP_SECONDS
-        if tenant not in self._debts:
-            self._debts[tenant] = _Debt()
-        return self._debts[tenant]
 
     def _resume(self, debt: _Debt) -> None:
         debt.timer = None

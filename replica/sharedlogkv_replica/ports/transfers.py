@@ -10,7 +10,7 @@
 | a large request body | 503 |
 | a client that has not read, or not completed its input, for `Limits.hold_timeout_seconds` | is ended |
 
-A tenant has no room once its share is used up (`core/tenants/shares.py`). Then these rules apply to its connections alone.
+A tenant has no room once its share is used up (`core/tenants/shares.py`). Then these rules apply to it alone.
 Clients send input without waiting for room, and a result may have any size. So one tenant can exceed its share, and the
 others do not wait for this excess.
 

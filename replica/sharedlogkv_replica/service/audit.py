@@ -16,7 +16,7 @@ import logging
 from typing import Final
 
 from sharedlogkv_replica.aio import clock
-from sharedlogkv_replica.core.tenants.rate_limiter import TokenBucket
+from sharedlogkv_replica.core.tenants.rate_limiter import LeakyBucket
 from sharedlogkv_replica.errors import AccessDenied, DenialReason, printable
 from sharedlogkv_replica.service.call import Call
 
@@ -37,7 +37,7 @@ class AuditLog:
     def __init__(self) -> None:
         self.refusals = dict.fromkeys(DenialReason, 0)
         self.dropped_lines = 0
-        self._buckets = {reason: TokenBucket(LINES_PER_SECOND) for reason in DenialReason}
+        self._buckets = {reason: LeakyBucket(LINES_PER_SECOND) for reason in DenialReason}
         self._dropped_since_line = dict.fromkeys(DenialReason, 0)
 
     def record_refusal(self, call: Call, denial: AccessDenied, *, key: bytes) -> None:

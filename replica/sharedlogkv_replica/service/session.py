@@ -8,7 +8,7 @@ from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.access.access_policy import CallerLimits
 from sharedlogkv_replica.core.access.authentication import ClientCertificate, Credentials
 from sharedlogkv_replica.core.records import Revision
-from sharedlogkv_replica.core.tenants.rate_limiter import TokenBucket
+from sharedlogkv_replica.core.tenants.rate_limiter import LeakyBucket
 from sharedlogkv_replica.core.tenants.shares import NO_TENANT
 
 
@@ -22,7 +22,7 @@ class Usage:
         self.name = name
         self.connections = 0
         self.connection_limit = 0
-        self.requests = TokenBucket(0)
+        self.requests = LeakyBucket(0)
 
     def set_limits(self, limits: CallerLimits) -> None:
         """Change the limits, and keep the counts."""

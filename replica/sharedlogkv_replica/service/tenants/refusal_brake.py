@@ -10,7 +10,7 @@ from typing import Final, final
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import CompletionQueue, Promise
-from sharedlogkv_replica.core.tenants.rate_limiter import TokenBucket
+from sharedlogkv_replica.core.tenants.rate_limiter import LeakyBucket, RateLimiter
 from sharedlogkv_replica.core.writes.transactions import WriteResult
 from sharedlogkv_replica.errors import AccessDenied, ShareUsedUp, StoreFull
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
@@ -24,36 +24,42 @@ _WATCHED_SECONDS: Final = 2.0
 
 
 @final
+class _Refusals(LeakyBucket):
+    """The prompt refusals of one tenant, and the monotonic time of its last refusal."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.refused_at = 0.0
+
+    def is_idle(self, now: float) -> bool:
+        return now - self.refused_at > _WATCHED_SECONDS
+
+
+@final
 class RefusalBrake:
     """Watches the writes of the tenants that were refused lately. Delayed refusals keep their writes in `room`."""
 
     def __init__(self, room: WriteRoom) -> None:
         self._room = room
         self._completions = CompletionQueue()
-        self._watched: dict[str, tuple[TokenBucket, float]] = {}  # with the last refusal's time, the oldest first
+        self._refusals = RateLimiter(_Refusals)
 
     def note_refusal(self, tenant: str) -> None:
         """Note that a write of `tenant` was refused."""
         if tenant:
-            known, now = self._watched.pop(tenant, None), clock.monotonic()
-            self._watched[tenant] = known[0] if known else TokenBucket(PROMPT_REFUSALS_PER_SECOND), now
-            oldest = next(iter(self._watched))
-            if now - self._watched[oldest][1] > _WATCHED_SECONDS:  # it may never write again
-                del self._watched[oldest]
+            now = clock.monotonic()
+            self._refusals.find_bucket(tenant, PROMPT_REFUSALS_PER_SECOND, now).refused_at = now
 
     def apply(self, attempt: PendingWrite, deadline: float) -> PendingWrite:
         """Return the promise for the client in place of `attempt`. `deadline` is the call's."""
-        watched = self._watched.get(attempt.tenant)
-        if watched is None:
-            return attempt
-        if clock.monotonic() - watched[1] > _WATCHED_SECONDS:
-            del self._watched[attempt.tenant]
+        refusals = self._refusals.buckets.get(attempt.tenant)
+        if refusals is None or refusals.is_idle(clock.monotonic()):
             return attempt
         write = PendingWrite(attempt.transaction, min(deadline, attempt.deadline), self._completions)
-        attempt.add_done_callback(functools.partial(self._finish, write, watched[0]))
+        attempt.add_done_callback(functools.partial(self._finish, write, refusals))
         return write
 
-    def _finish(self, write: PendingWrite, prompt: TokenBucket, attempt: Promise[WriteResult]) -> None:
+    def _finish(self, write: PendingWrite, prompt: LeakyBucket, attempt: Promise[WriteResult]) -> None:
         now, is_refused = clock.monotonic(), isinstance(attempt.exception(), (AccessDenied, ShareUsedUp, StoreFull))
         if is_refused and not prompt.take(now) and self._room.fits(write):
             self._room.add(write)

@@ -21,6 +21,7 @@ from typing import Final, final
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import CompletionQueue, Promise
+from sharedlogkv_replica.core.tenants.rate_limiter import LeakyBucket, RateLimiter
 from sharedlogkv_replica.core.writes.transactions import Transaction, TransactionResult, WriteResult
 from sharedlogkv_replica.core.writes.write_cost import WriteCost
 from sharedlogkv_replica.errors import AccessDenied, DenialReason, OutcomeUnknown, StoreFull
@@ -32,8 +33,6 @@ from sharedlogkv_replica.service.counters import ServiceCounters
 WAIT_SHARE: Final = 0.5
 """Part of a write's timeout, or of the time until its call's deadline, for which it may wait. A failover needs the
 rest."""
-
-_SWEEP_SECONDS: Final = 60.0
 
 
 @final
@@ -48,24 +47,21 @@ class _SlowedWrite:
 
 
 @final
-class _Debt:
+class _Debt(LeakyBucket):
     """The bytes that one caller has written ahead of its limit, and the writes that wait because of them."""
 
-    def __init__(self, now: float) -> None:
-        self.size_bytes = 0.0
-        self.bytes_per_second = 0
+    def __init__(self) -> None:
+        super().__init__()
         self.line: deque[_SlowedWrite] = deque()
         self.timer: asyncio.TimerHandle | None = None  # for the first write of `line`
-        self._updated_at = now
 
-    def pay(self, now: float) -> None:
-        self.size_bytes = max(0.0, self.size_bytes - (now - self._updated_at) * self.bytes_per_second)
-        self._updated_at = now
+    def is_idle(self, now: float) -> bool:
+        return not self.line and super().is_idle(now)
 
     def find_wait_seconds(self, now: float) -> float:
         """Return the wait of a new put. After a refund, it still must not pass the line."""
         line_seconds = self.line[-1].due_at - now if self.line else 0.0
-        return max(0.0, self.size_bytes / self.bytes_per_second - 1, line_seconds)
+        return max(0.0, self.find_debt_seconds(now) - 1, line_seconds)
 
 
 @final
@@ -75,14 +71,13 @@ class WriteLimiter:
     def __init__(self, replica: Replica, counters: ServiceCounters, room: WriteRoom) -> None:
         self._replica = replica
         self._counters = counters
-        self._debts: dict[str, _Debt] = {}  # by user; a new connection or policy does not reset them
+        self._debts = RateLimiter(_Debt)  # by user; a new connection or policy does not reset them
         self._completions = CompletionQueue()
         self._room = room
-        self._next_sweep_at = 0.0
 
     def follow_policy(self) -> None:
         """Start all waiting writes, because the later writes of their callers may have no limit any more."""
-        for debt in self._debts.values():
+        for debt in self._debts.buckets.values():
             self._start_waiting(debt, math.inf)
 
     def send(self, transaction: Transaction, *, bytes_per_second: int, deadline: float) -> PendingWrite:
@@ -93,14 +88,14 @@ class WriteLimiter:
         if not cost.size_bytes:
             return replica.write(transaction)
         now = clock.monotonic()
-        debt = self._find_debt(transaction.user, bytes_per_second, now)
+        debt = self._debts.find_bucket(transaction.user, bytes_per_second, now)
         wait_seconds = debt.find_wait_seconds(now)
         write = PendingWrite(transaction, min(deadline, now + replica.write_timeout_seconds), self._completions)
         if not (cost.adds_data and (wait_seconds or debt.line)):
-            debt.size_bytes += cost.size_bytes
+            debt.add(cost.size_bytes, now)
             self._start(write, debt, cost.size_bytes, 0.0)
         elif wait_seconds <= WAIT_SHARE * (write.deadline - now) and self._room.fits(write):
-            debt.size_bytes += cost.size_bytes
+            debt.add(cost.size_bytes, now)
             self._hold(_SlowedWrite(write, cost.size_bytes, now, now + wait_seconds), debt)
         else:
             detail = (
@@ -109,23 +104,6 @@ class WriteLimiter:
             )
             write.set_exception(AccessDenied(DenialReason.WRITE_LIMIT, detail, user=transaction.user))
         return write
-
-    def _find_debt(self, user: str, bytes_per_second: int, now: float) -> _Debt:
-        debt = self._debts.get(user)
-        if debt is None:
-            if now >= self._next_sweep_at:
-                self._forget_paid(now)
-            debt = self._debts[user] = _Debt(now)
-        debt.pay(now)
-        debt.bytes_per_second = bytes_per_second
-        return debt
-
-    def _forget_paid(self, now: float) -> None:
-        """Drop the callers without a debt. Some of them may no longer exist."""
-        for debt in self._debts.values():
-            debt.pay(now)
-        self._debts = {user: debt for user, debt in self._debts.items() if debt.size_bytes or debt.line}
-        self._next_sweep_at = now + _SWEEP_SECONDS
 
     def _hold(self, slowed: _SlowedWrite, debt: _Debt) -> None:
         self._counters.slowed_writes += 1
@@ -162,5 +140,5 @@ def _finish(write: PendingWrite, debt: _Debt, cost_bytes: int, attempt: Promise[
     error, result = attempt.exception(), attempt.value
     has_records = isinstance(result, TransactionResult) and result.has_records
     if not (has_records or isinstance(error, (OutcomeUnknown, StoreFull))):
-        debt.size_bytes = max(0.0, debt.size_bytes - cost_bytes)
+        debt.add(-cost_bytes, clock.monotonic())
     write.end_like(attempt)
