@@ -10,7 +10,7 @@ import pytest
 
 from tests.e2e.conftest import OPERATOR_NAMESPACE, RELEASE
 from tests.e2e.rescue.plugin import Plugin
-from tests.e2e.rescue.workload import AS_TENANT, LEASES, Workload, create_store, read_memory
+from tests.e2e.rescue.workload import LEASES, Workload, check_rescued, create_store, read_applied
 from tests.support.cluster.breakage import Fault
 from tests.support.cluster.kubectl import Pod, condition_of
 from tests.support.cluster.store import Store
@@ -87,28 +87,6 @@ def draining_in_vain(store: Store, pod: Pod) -> Iterator[None]:
         yield
     finally:
         store.cluster.kubectl("uncordon", node)
-
-
-def read_applied(store: Store, pods: list[Pod]) -> dict:
-    """Return all that any of these pods has. They must still run, and be Ready."""
-    assert set(pods) <= set(store.pods())
-    return {name: entry for pod in pods for name, entry in read_memory(store, pod).items()}
-
-
-def check_rescued(store: Store, applied: dict, workload: Workload) -> None:
-    for pod in store.await_pods(3):
-        found = read_memory(store, pod, consistency="linearizable")
-        assert not [(entry, found.get(name)) for name, entry in applied.items() if found.get(name) != entry][:5]
-        for key, version in workload.acknowledged.items():
-            assert (found["keys", key]["version"], found["keys", key]["user"]) == (version, "shop")
-    leased = applied["keys", "tenant/0"]
-    assert (leased["user"], "time" in leased) == ("tenant", True)
-    with store.through_service()() as client:
-        assert client.request("POST", f"/v1/leases/{leased['lease']}/keepalive", headers=AS_TENANT).status == 200
-        assert client.request("GET", "/v1/kv/load/first", headers=AS_TENANT).status == 403
-    resource = store.await_ready()
-    assert not condition_of(resource, "LastCopy")
-    assert condition_of(resource, "TopicReady")["reason"] != "WritesLost"
 
 
 @pytest.mark.parametrize(

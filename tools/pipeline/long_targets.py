@@ -8,6 +8,7 @@ from tools.pipeline.long_run import LongStage
 from tools.pipeline.stages import Options, SideBySide, Stage, make, python
 
 _LOCAL_SUITES: Final = ("tests/unit", "tests/property", "tests/integration")
+_ENCRYPTION_TESTS: Final = "tests/e2e/test_encryption.py"
 _HALF_AN_HOUR: Final = ("ARGS=", "SECONDS=1800")  # the run's ARGS are for pytest
 
 
@@ -21,7 +22,8 @@ def list_long_stages(options: Options) -> list[LongStage]:
         "newest clients", 300, "tests/integration/cli", "tests/integration/client", "-m", "not slow"
     )
     etcd = options.pytest("etcd slow", 1500, "tests/etcd", "-m", "slow")
-    e2e = options.pytest("e2e slow", 4500, "tests/e2e", "-m", "slow or last")
+    e2e = options.pytest("e2e slow", 4500, "tests/e2e", f"--ignore={_ENCRYPTION_TESTS}", "-m", "slow or last")
+    encryption = options.pytest("encryption", 1500, _ENCRYPTION_TESTS)
     system = options.pytest("system slow", 900, "tests/system", "-m", "slow")
     chaos_checks = options.pytest("chaos slow", 1400, "tests/chaos", "-m", "slow")
     scenarios = options.pytest("simulation slow", 300, "tests/simulation", "-m", "slow")
@@ -36,6 +38,7 @@ def list_long_stages(options: Options) -> list[LongStage]:
             (*cluster, builds.ETCDCTL, builds.WRK, builds.S3_SERVER),
             options.testbed("test", nodes=3).around(e2e),
         ),
+        LongStage("encryption", (*cluster, builds.S3_SERVER), options.testbed("encrypt", nodes=1).around(encryption)),
         LongStage(
             "system", (*local, *builds.SYSTEM_PROGRAMS, builds.TESTBED), options.testbed("system").around(system)
         ),
@@ -66,7 +69,7 @@ def list_control_plane_stages(options: Options) -> list[LongStage]:
         return options.pytest(f"control plane {name}", budget_seconds, path, *words)
 
     def e2e(name: str, testbed: str, marks: str) -> LongStage:
-        stage = options.pytest(name.replace("-", " "), 4500, "tests/e2e", "-m", marks)
+        stage = options.pytest(name.replace("-", " "), 4500, "tests/e2e", f"--ignore={_ENCRYPTION_TESTS}", "-m", marks)
         return LongStage(name, needs, options.testbed(testbed, nodes=3, storage="store").around(stage))
 
     programs = (builds.ETCDCTL, builds.WRK, builds.CONTROL_PLANE_IMAGES, builds.API_SERVER_LOAD, builds.S3_SERVER)

@@ -13,7 +13,7 @@ from tests.support.replica.cli import build_environ
 
 @dataclass(frozen=True)
 class Plugin:
-    """The plugin in a working folder."""
+    """The plugin in a working folder, which also gets its temporary files."""
 
     store: Store
     folder: Path
@@ -22,7 +22,7 @@ class Plugin:
         """Start a command with JSON as its output."""
         return subprocess.Popen(
             ["kubectl", "slkv", command, self.store.name, *words, "-n", self.store.namespace, "-o", "json"],
-            env=build_environ(KUBECONFIG=self.store.cluster.environment.kubeconfig),
+            env=build_environ(KUBECONFIG=self.store.cluster.environment.kubeconfig, TMPDIR=str(self.folder)),
             cwd=self.folder,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
@@ -45,12 +45,12 @@ class Plugin:
         assert "Traceback" not in notes, notes
         return notes.splitlines()[-1]
 
-    def interrupt(self, *words: str, at: str) -> None:
+    def interrupt(self, *words: str, at: str, by: signal.Signals = signal.SIGTERM) -> None:
         """Run a command until one of its notes begins with `at`."""
         notes = []
         with self.start(*words) as process:
             for note in process.stderr:
                 notes.append(note)
                 if note.startswith(f"slkv: {at}"):
-                    process.terminate()
-        assert process.returncode == -signal.SIGTERM, "".join(notes)
+                    process.send_signal(by)
+        assert process.returncode == -by, "".join(notes)

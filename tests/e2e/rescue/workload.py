@@ -8,7 +8,7 @@ from dataclasses import replace
 from functools import partial
 
 from tests.e2e.filling import write_keys
-from tests.support.cluster.kubectl import Manifest, Pod
+from tests.support.cluster.kubectl import Manifest, Pod, condition_of
 from tests.support.cluster.store import Store
 from tests.support.replica.accounts import basic, password_of
 from tests.support.replica.client import ReplicaClient
@@ -22,7 +22,7 @@ _PAUSE_SECONDS = 0.02
 _CONNECTION_ERRORS = (OSError, http.client.HTTPException)
 
 
-def create_store(store: Store, *, keys: int) -> None:
+def create_store(store: Store, *, keys: int, **spec: object) -> None:
     """Start three replicas with keys and leases, the user `shop` of the spec, and `tenant` from etcd's API."""
     store.cluster.apply_secret("shop", {"token": _name_token(store)}, namespace=store.namespace)
     rules = [{"prefix": "load/", "actions": ["read", "write"]}]
@@ -31,6 +31,7 @@ def create_store(store: Store, *, keys: int) -> None:
         access={"users": [{"name": "shop", "rules": rules, "tokenSecretRefs": [{"name": "shop", "key": "token"}]}]},
         etcd={"enabled": True, "userManagement": True},
         topic={"config": {"segment.bytes": str(1 << 20)}},  # so that the log has a middle
+        **spec,
     )
     store.await_ready(timeout_seconds=300)
     store.await_service()
@@ -133,3 +134,26 @@ class Workload(ClientThreads):
                 self.reads += 1
             else:
                 self.failed_reads.append(outcome)
+
+
+def read_applied(store: Store, pods: list[Pod]) -> dict:
+    """Return all that any of these pods has. They must still run, and be Ready."""
+    assert set(pods) <= set(store.pods())
+    return {name: entry for pod in pods for name, entry in read_memory(store, pod).items()}
+
+
+def check_rescued(store: Store, applied: dict, workload: Workload) -> None:
+    """Check that the store is healthy, and has the `applied` entries, all acknowledged writes, and its users."""
+    for pod in store.await_pods(3):
+        found = read_memory(store, pod, consistency="linearizable")
+        assert not [(entry, found.get(name)) for name, entry in applied.items() if found.get(name) != entry][:5]
+        for key, version in workload.acknowledged.items():
+            assert (found["keys", key]["version"], found["keys", key]["user"]) == (version, "shop")
+    leased = applied["keys", "tenant/0"]
+    assert (leased["user"], "time" in leased) == ("tenant", True)
+    with store.through_service()() as client:
+        assert client.request("POST", f"/v1/leases/{leased['lease']}/keepalive", headers=AS_TENANT).status == 200
+        assert client.request("GET", "/v1/kv/load/first", headers=AS_TENANT).status == 403
+    resource = store.await_ready()
+    assert not condition_of(resource, "LastCopy")
+    assert condition_of(resource, "TopicReady")["reason"] != "WritesLost"

@@ -5,64 +5,28 @@ from dataclasses import replace
 import pytest
 
 from sharedlogkv.cli.arguments import parse_arguments
-from sharedlogkv.cli.backup.header import AccountSummary, Header
+from sharedlogkv.cli.backup.header import AccountSummary
 from sharedlogkv.cli.backup.replicas import MapState
 from sharedlogkv.cli.errors import CommandFailed
+from sharedlogkv.cli.plugin.rescue.encryption import STAYS_PLAIN
 from sharedlogkv.cli.plugin.rescue.files import find_file
-from sharedlogkv.cli.plugin.rescue.observation import Observation, list_gaps, refuse_risks
+from sharedlogkv.cli.plugin.rescue.observation import list_gaps, refuse_risks
 from sharedlogkv.cli.plugin.rescue.options import RescueOptions
 from sharedlogkv.cli.plugin.rescue.patches import apply_patch
 from sharedlogkv.cli.plugin.rescue.plan import (
-    RescueFile,
     build_plan,
     needs_rescue,
     require_restored,
     require_saved_content,
 )
-from sharedlogkv.cli.plugin.rescue.progress import ANNOTATION, Progress, RescueRequest, describe_content
+from sharedlogkv.cli.plugin.rescue.progress import Progress, RescueRequest
 from sharedlogkv.cli.plugin.rescue.screen import format_plan
-
-NEW_FILE = RescueFile("/rescue.slkv.gz")
-HEADER = Header(7, "", 3, store="s", store_name="cluster/shop/orders")
-SAVED = NEW_FILE._replace(header=HEADER)
-MOVE = {"topic": {"name": "shop.next"}}
-REQUEST = RescueRequest("old", "run", SAVED.path, describe_content(HEADER), MOVE)
-
-
-def build_progress(request=None, *, name="shop.orders", reason="Verified", has_switched=False, **spec):
-    annotations = {ANNOTATION: request.encode()} if request else {}
-    metadata = {"name": "orders", "namespace": "shop", "generation": 1, "annotations": annotations}
-    status = {
-        "topic": {"id": "old", "name": name},
-        "conditions": [{"type": "TopicReady", "reason": reason, "observedGeneration": 1}],
-    }
-    if has_switched:
-        status |= {"topic": {"id": "new", "name": "shop.next"}, "rescue": {"topicId": "old", "state": "Restoring"}}
-    spec = {"kafka": {"bootstrapServers": "old:9092"}, "writeMode": "Leader", **spec}
-    return Progress({"metadata": metadata, "spec": spec, "status": status})
-
-
-def replica(revision=7, *, position=0, complete=True, lost=False, detached=False, **members):
-    return {
-        "features": ["rescue"],
-        "writeMode": "Leader",
-        "writes": "Stopped",
-        "map": {"complete": complete, "lastCopy": lost or detached, "detached": detached},
-        "store": {"id": "s", "revision": revision, "keys": 3},
-        "log": {"position": position, "unavailableSeconds": 0},
-        "restore": {"state": "None"},
-        "warnings": [],
-        **members,
-    }
-
-
-def observe(*statuses, **silent):
-    return Observation(dict(zip("abcd", statuses, strict=False)), silent)
+from tests.support.rescue_states import HEADER, MOVE, NEW_FILE, REQUEST, SAVED, build_progress, observe, replica
 
 
 def plan(progress, found, changes=None, file=NEW_FILE):
-    assert needs_rescue(progress, found, changes or {})
-    return build_plan(progress, found, changes or {}, file)
+    assert needs_rescue(progress, found, changes or {}, STAYS_PLAIN)
+    return build_plan(progress, found, changes or {}, file, STAYS_PLAIN)
 
 
 @pytest.mark.parametrize(
@@ -83,7 +47,7 @@ def test_the_new_topic_keeps_the_name_if_it_is_free(progress, changes, destinati
 @pytest.mark.parametrize("changes", [{}, MOVE])
 def test_the_repetition_of_a_finished_rescue_does_nothing(changes):
     finished = build_progress(replace(REQUEST, topic_id="former"), name="shop.next")
-    assert not needs_rescue(finished, observe(replica(writes="Accepted")), changes)
+    assert not needs_rescue(finished, observe(replica(writes="Accepted")), changes, STAYS_PLAIN)
 
 
 @pytest.mark.parametrize(("reason", "is_finished"), [("StoreFull", True), ("RollingOut", False)])
@@ -184,10 +148,10 @@ def test_a_file_with_less_than_the_plan_or_without_the_users_is_a_risk():
 
 def test_the_file_must_be_a_new_regular_file(tmp_path):
     (tmp_path / "notes").write_text("not a backup")
-    assert find_file(build_progress(), str(tmp_path)).path.startswith(f"{tmp_path}/shop.orders-rescue-")
+    assert find_file(build_progress(), str(tmp_path), STAYS_PLAIN).path.startswith(f"{tmp_path}/shop.orders-rescue-")
     for path, words in [("/dev/null", "no regular file"), ("notes", "not a backup"), ("notes/file", "can't write")]:
         with pytest.raises(CommandFailed, match=words):
-            find_file(build_progress(), str(tmp_path / path))
+            find_file(build_progress(), str(tmp_path / path), STAYS_PLAIN)
 
 
 def test_a_write_in_doubt_delays_a_rescue_without_kafka_only_until_it_has_timed_out():

@@ -232,3 +232,22 @@ async def test_a_store_moves_again_if_its_new_topic_is_lost_before_the_restore()
     move(world, topic_id="id-2")
     await world.confirm_loss()
     assert (read_variable(world, "TOPIC_ID"), read_variable(world, "AWAIT_RESTORE")) == ("id-3", "true")
+
+
+async def test_a_store_does_not_move_to_a_plain_topic_if_the_user_has_confirmed_an_encrypted_one():
+    world = await held()
+    move(world)
+    world.annotate({RESCUE: json.dumps(json.loads(world.body["metadata"]["annotations"][RESCUE]) | {"key": "keys/a"})})
+    await world.reconcile()
+    assert "spec.encryption has changed from keys/a to none" in world.status["rescue"]["problem"]
+    assert world.status["topic"]["id"] == "id-1"
+
+
+@pytest.mark.parametrize(("members", "expected"), [({}, None), ({"fileSecret": "store-rescue-key"}, HOLDING)])
+async def test_a_store_with_encryption_is_held_only_for_a_plugin_that_encrypts_its_file(members, expected):
+    world = await serving()
+    world.kube.change_spec("demo", "store", encryption={"secretName": "keys", "key": "a"})
+    world.annotate({RESCUE: json.dumps({"topicId": "id-1", "run": "1", **members})})
+    await world.reconcile()
+    assert world.status.get("rescue") == expected
+    assert (RESCUE in world.body["metadata"].get("annotations", {})) is (expected is not None)

@@ -85,6 +85,13 @@ class Kubectl:
         if rest:
             receive(rest.decode(errors="replace"))
 
+    async def create(self, manifest: Manifest) -> None:
+        """Create an object, unless it exists. The manifest is in no argument and no file."""
+        async with self._start("create", "--filename=-", has_input=True) as process, self._limit_time("create"):
+            _, errors = await process.communicate(json.dumps(manifest).encode())
+        if process.returncode and b"(AlreadyExists)" not in errors:
+            raise _build_failure(errors)
+
     async def create_job(self, name: str, *, cron_job: str) -> None:
         """Create a Job from the template of a CronJob."""
         words = "create", "job", name, f"--from=cronjob/{cron_job}"
@@ -122,12 +129,13 @@ class Kubectl:
                 ended.cancel()
 
     @contextlib.asynccontextmanager
-    async def _start(self, *words: str) -> AsyncIterator[asyncio.subprocess.Process]:
-        """Start kubectl, and end it after the block. It gets no stdin, which may hold the value for `put`."""
-        pipe, nothing = asyncio.subprocess.PIPE, asyncio.subprocess.DEVNULL
+    async def _start(self, *words: str, has_input: bool = False) -> AsyncIterator[asyncio.subprocess.Process]:
+        """Start kubectl, and end it after the block. It never gets our stdin, which may hold the value for `put`."""
+        pipe = asyncio.subprocess.PIPE
+        stdin = pipe if has_input else asyncio.subprocess.DEVNULL
         try:
             process = await asyncio.create_subprocess_exec(
-                "kubectl", *self.options, *words, stdin=nothing, stdout=pipe, stderr=pipe, start_new_session=True
+                "kubectl", *self.options, *words, stdin=stdin, stdout=pipe, stderr=pipe, start_new_session=True
             )
         except OSError as error:
             raise CommandFailed(f"can't run kubectl: {error.strerror}; install it in a folder of PATH") from error

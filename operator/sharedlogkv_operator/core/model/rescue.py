@@ -15,10 +15,16 @@ class RescueRequest(ApiStruct, frozen=True):
     Attributes:
         topic_id: the topic that the store leaves. So the request has no effect on a later topic.
         to: `<bootstrapServers>/<name>` of the new topic; None until the data is saved.
+        key: `<secretName>/<key>` of the encryption that the user has confirmed; None for a plain topic.
+        run: the id of the plugin's command; None during a cancellation.
+        file_secret: the Secret with the key of the plugin's file; None if the file is plain.
     """
 
     topic_id: str
     to: str | None = None
+    key: str | None = None
+    run: str | None = None
+    file_secret: str | None = None
 
 
 class RescueState(Enum):

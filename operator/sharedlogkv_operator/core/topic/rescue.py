@@ -51,6 +51,11 @@ def find_move_obstacle(resource: Resource) -> str | None:
     """Return the reason why the spec does not allow the requested move; None if it does."""
     if not is_rescue_target(resource):
         return f"the spec names {_name_target(resource)}, which is not the rescue's target; has a tool reverted it?"
+    request, encryption = parse_rescue_request(resource.annotations), resource.spec.encryption
+    key = None if encryption is None else f"{encryption.secret_name}/{encryption.key}"
+    if request is not None and request.key != key:
+        change = f"from {request.key or 'none'} to {key or 'none'}"
+        return f"spec.encryption has changed {change} since the rescue's plan; has a tool reverted it?"
     if resource.spec.write_mode is not WriteMode.LEADER:
         return "a restore needs writeMode Leader"
     return "spec.suspend is true, so no replica could take the data" if resource.spec.suspend else None
@@ -66,6 +71,9 @@ def advance_rescue(resource: Resource, outcome: Outcome) -> Outcome:
         if is_rescue_target(resource) and resource.next_topic_name is None and outcome.first_offset is not None:
             # The request must not wait here: it would move the store after a later loss, with an outdated backup.
             text = f"topic {binding.name} still exists; rescue the store to a topic with another name"
+            return _end(resource, outcome, Event(True, EventReason.RESCUE_FAILED.value, text))
+        if status is None and _would_save_plain_data(resource):
+            text = "the plugin would save an encrypted store to a plain file; use kubectl-slkv of this release"
             return _end(resource, outcome, Event(True, EventReason.RESCUE_FAILED.value, text))
         is_held = outcome.are_pods_held or (status is not None and status.topic_id == binding.id)
         holding = RescueStatus(binding.id, RescueState.HOLDING, outcome.move_problem)
@@ -100,6 +108,13 @@ def describe_rescue(resource: Resource, outcome: Outcome) -> Finding | None:
     else:
         text = "the operator holds back rollouts, scaling and evictions while the data is saved"
     return Finding(Reason.RESCUING, f"{text}. If the rescue was interrupted, run: {command}")
+
+
+def _would_save_plain_data(resource: Resource) -> bool:
+    """Return True for the request of a plugin that knows no encryption. It saves nothing before the hold."""
+    request = parse_rescue_request(resource.annotations)
+    is_plain = request is not None and request.run is not None and request.file_secret is None
+    return is_plain and (resource.encryption is not None or resource.spec.encryption is not None)
 
 
 def _name_target(resource: Resource) -> str:

@@ -13,6 +13,8 @@ Invariants:
 1. The switch is requested only while a verified file on the disk has all that the replicas have.
 2. The writes resume only after the request for the switch is withdrawn.
 3. One command owns a rescue. A later command takes it over, and the earlier one can then request nothing.
+4. If the old or the new topic is encrypted, so is the file. A Secret has its key before the file is written.
 
-`plan` and `observation` decide, without IO. `command`, `switch` and `saving` act through `cluster` and `files`.
+`plan`, `encryption` and `observation` decide, without IO. `command`, `switch` and `saving` act through `cluster`,
+`files` and `file_key`.
 """

@@ -1,6 +1,7 @@
 """The resource and the pods of a store, as a rescue reads and changes them."""
 
 import asyncio
+import base64
 import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager
@@ -48,6 +49,13 @@ class RescuedStore:
         if manifest["metadata"]["uid"] != self.resource.manifest["metadata"]["uid"]:
             raise CommandFailed("the store was deleted and created again", ExitStatus.CONDITION_FAILED)
         return Progress(manifest)
+
+    async def read_secret(self, name: str) -> dict[str, bytes] | None:
+        """Return the entries of a Secret, or None if it does not exist."""
+        secret = await self.resource.kubectl.find(f"secret/{name}")
+        if secret is None:
+            return None
+        return {entry: base64.b64decode(value) for entry, value in secret.get("data", {}).items()}
 
     async def poll(self, seconds: float, *, awaited: str) -> AsyncIterator[Progress]:
         """Yield the present resource again and again, and fail after `seconds`."""

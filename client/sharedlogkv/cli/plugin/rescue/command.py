@@ -6,6 +6,7 @@ import logging
 from argparse import Namespace
 from functools import partial
 
+from sharedlogkv.cli.backup.age_keys import AgeKeys
 from sharedlogkv.cli.backup.restore import restore_file, verify_file
 from sharedlogkv.cli.backup.summary import Summary
 from sharedlogkv.cli.backup.target import Target
@@ -13,7 +14,9 @@ from sharedlogkv.cli.plans.question import require_consent
 from sharedlogkv.cli.plugin.discovery import connect_to_pod, connect_to_store, find_store
 from sharedlogkv.cli.plugin.kubectl import Manifest
 from sharedlogkv.cli.plugin.rescue.cluster import RescuedStore
-from sharedlogkv.cli.plugin.rescue.files import find_file, locate
+from sharedlogkv.cli.plugin.rescue.encryption import list_key_secrets, plan_encryption, require_encrypted
+from sharedlogkv.cli.plugin.rescue.file_key import provide_keys, read_keys
+from sharedlogkv.cli.plugin.rescue.files import encrypt_plain_file, find_file, locate, verify_earlier_file
 from sharedlogkv.cli.plugin.rescue.observation import Observation, refuse_risks
 from sharedlogkv.cli.plugin.rescue.options import RescueOptions
 from sharedlogkv.cli.plugin.rescue.plan import (
@@ -23,7 +26,8 @@ from sharedlogkv.cli.plugin.rescue.plan import (
     require_restored,
     require_saved_content,
 )
-from sharedlogkv.cli.plugin.rescue.screen import build_plan_json, format_plan
+from sharedlogkv.cli.plugin.rescue.progress import Progress
+from sharedlogkv.cli.plugin.rescue.screen import build_plan_json, format_plan, list_remaining_steps
 from sharedlogkv.cli.plugin.rescue.switch import PlanOutdated, Switch, cancel
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import escape_text, format_count
@@ -37,6 +41,8 @@ async def rescue_store(arguments: Namespace) -> None:
         store = RescuedStore(resource, credentials, *connectors)
         if options.cancels:
             await cancel(store)
+            if (request := Progress(resource.manifest).request) and request.file_secret:
+                streams.note(f"any file of the rescue is encrypted; delete the Secret {request.file_secret} with it")
             _show(options, {"result": "Cancelled"}, "the store keeps its topic, and no rescue stops its writes")
             return
         while True:
@@ -49,20 +55,26 @@ async def rescue_store(arguments: Namespace) -> None:
 async def _rescue(store: RescuedStore, options: RescueOptions) -> None:
     seen = await store.observe()
     progress = await store.read()
-    if not needs_rescue(progress, seen, options.changes):
+    secrets = {name: await store.read_secret(name) for name in list_key_secrets(progress)}
+    encryption = plan_encryption(progress, seen, secrets)
+    if not needs_rescue(progress, seen, options.changes, encryption):
         state = f"the store serves from the topic {progress.topic['name']}, and reports no loss"
         _show(options, {"result": "NotNeeded"}, f"{state}; to move it, name another --topic or --bootstrap-servers")
         return
-    plan = build_plan(progress, seen, options.changes, find_file(progress, options.file))
+    file = find_file(progress, options.file, encryption)
+    plan = build_plan(progress, seen, options.changes, file, encryption)
+    verify_earlier_file(progress, file, await read_keys(store, progress, file))
     _show_plan(options, plan, seen)
     if options.is_dry_run:
         return
     refuse_risks(plan.risks, allows_data_loss=options.allows_data_loss)
     if not options.is_confirmed:
         require_consent(is_input_used=False)
+    keys = await provide_keys(store, progress, file)
+    encrypt_plain_file(file, keys)
     if plan.switches:
-        await Switch(store, progress, plan, options).run()
-    summary = await _restore(store, plan, options)
+        await Switch(store, progress, plan, options).run(keys)
+    summary = await _restore(store, plan, keys, options)
     streams.note("the data is restored; waiting for the store to be Ready")
     async for now in store.poll(options.wait_seconds, awaited="the condition Ready"):
         if now.is_finished:
@@ -70,10 +82,11 @@ async def _rescue(store: RescuedStore, options: RescueOptions) -> None:
     _show_result(options, plan, summary)
 
 
-async def _restore(store: RescuedStore, plan: RescuePlan, options: RescueOptions) -> Summary:
+async def _restore(store: RescuedStore, plan: RescuePlan, keys: AgeKeys, options: RescueOptions) -> Summary:
     file = locate(plan.file.path)
-    streams.note(f"waiting for the new pods; keep {file.text}, and repeat the command if it is interrupted")
-    saved = verify_file(file)
+    kept = f"{file.text} and the Secret {plan.file.secret}" if plan.file.secret else file.text
+    streams.note(f"waiting for the new pods; keep {kept}, and repeat the command if it is interrupted")
+    saved = verify_file(file, keys=keys)
     async for now in store.poll(options.wait_seconds, awaited="a Ready pod with the new topic"):
         require_saved_content(now, saved.header)
         if await store.has_ready_pod(now.topic["id"]):
@@ -83,9 +96,10 @@ async def _restore(store: RescuedStore, plan: RescuePlan, options: RescueOptions
         if target.restore_state == "Finished":  # clients may have written since
             require_restored(plan.file.path, saved.header, backup_revision=target.backup_revision)
             return saved
+        require_encrypted(now)
         streams.note("restoring the file")
         with streams.hide_log(below=logging.INFO):  # the new replicas first elect a leader
-            return await restore_file(client.transport, target, file, advice="repeat the command")
+            return await restore_file(client.transport, target, file, keys=keys, advice="repeat the command")
 
 
 def _show_plan(options: RescueOptions, plan: RescuePlan, seen: Observation) -> None:
@@ -103,7 +117,8 @@ def _show_result(options: RescueOptions, plan: RescuePlan, summary: Summary) -> 
         streams.note(warning)
     if plan.changes:
         streams.note(f"put this into the spec of your manifest too: {json.dumps(plan.changes)}")
-    streams.note(f"{plan.file.path} is not encrypted; delete it and any old topic when you have checked the store")
+    for step in list_remaining_steps(plan):
+        streams.note(step)
     counts = {"key" if kind == "items" else kind.removesuffix("s"): count for kind, count in summary.totals.items()}
     document = {"result": "Rescued", **build_plan_json(plan), "revision": summary.header.revision}
     document |= {f"{noun}s": count for noun, count in counts.items()}

@@ -2,12 +2,13 @@
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
 from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.kubectl import Manifest
+from sharedlogkv.cli.plugin.rescue.encryption import STAYS_PLAIN, EncryptionChange
 from sharedlogkv.cli.plugin.rescue.observation import Observation, ReplicaCopy
 from sharedlogkv.cli.plugin.rescue.patches import apply_patch, build_patch
 from sharedlogkv.cli.plugin.rescue.progress import Progress, describe_content
@@ -17,10 +18,14 @@ _BACKUP_ADVICE: Final = "`kubectl slkv backup NAME FILE --consistency eventual` 
 
 
 class RescueFile(NamedTuple):
-    """The absolute path of the file, and its first line if it exists and is verified."""
+    """The absolute path of the file, and its first line if it exists.
+
+    `secret` names the Secret for the file's key. It is empty if the file may be plain.
+    """
 
     path: str
     header: Header | None = None
+    secret: str = ""
 
 
 class Destination(NamedTuple):
@@ -42,6 +47,10 @@ class RescuePlan:
         changes: the patch of the spec.
         undo: the patch that takes it back.
         risks: the reasons why data may be lost.
+        encryption: the effect of the switch on the encryption.
+        plain_topics: `TOPIC at SERVERS` of the topics that keep plain data of a store that is encrypted afterwards.
+        retired_keys: `SECRET/NAME` of the keys that the store does not need afterwards.
+        lacks_recipients: True if the store is encrypted afterwards, and its scheduled backups have no recipients.
     """
 
     file: RescueFile
@@ -51,10 +60,14 @@ class RescuePlan:
     changes: Manifest = field(default_factory=dict)
     undo: Manifest = field(default_factory=dict)
     risks: Sequence[str] = ()
+    encryption: EncryptionChange = STAYS_PLAIN
+    plain_topics: tuple[str, ...] = ()
+    retired_keys: tuple[str, ...] = ()
+    lacks_recipients: bool = False
 
 
-def needs_rescue(progress: Progress, seen: Observation, changes: Manifest) -> bool:
-    """Return False for a healthy store that is where `changes` want it. So a finished rescue can be repeated.
+def needs_rescue(progress: Progress, seen: Observation, changes: Manifest, encryption: EncryptionChange) -> bool:
+    """Return False for a healthy store with the wanted place and encryption. So a finished rescue can be repeated.
 
     Raises:
         CommandFailed: the store can't be rescued.
@@ -67,14 +80,17 @@ def needs_rescue(progress: Progress, seen: Observation, changes: Manifest) -> bo
     if old := [pod for pod, status in seen.statuses.items() if "rescue" not in status.get("features", ())]:
         raise _refuse(f"{min(old)} is of an earlier release, which can't stop its writes; {_BACKUP_ADVICE}")
     is_healthy = any(each.follows_log for each in seen.copies) and not _has_loss(progress, seen)
-    if progress.request or progress.has_switched or not is_healthy or apply_patch(spec, changes) != spec:
+    wants_move = apply_patch(spec, changes) != spec or encryption.needs_new_topic
+    if progress.request or progress.has_switched or not is_healthy or wants_move:
         return True
     if seen.list_pods_without(writes="Accepted"):
         raise _refuse("the store reports no loss, but its writes are stopped; resume them with --cancel")
     return False
 
 
-def build_plan(progress: Progress, seen: Observation, changes: Manifest, file: RescueFile) -> RescuePlan:
+def build_plan(
+    progress: Progress, seen: Observation, changes: Manifest, file: RescueFile, encryption: EncryptionChange
+) -> RescuePlan:
     """Return the plan for a store that `needs_rescue`. Without `changes`, an interrupted rescue keeps its own.
 
     Raises:
@@ -84,18 +100,20 @@ def build_plan(progress: Progress, seen: Observation, changes: Manifest, file: R
     if request is not None and request.is_cancelling:
         raise _refuse("a cancellation has not finished; repeat it with --cancel first")
     _check_file(progress, file)
-    if progress.has_switched and _locate(apply_patch(spec, changes)) == _locate(spec) and not _is_topic_gone(progress):
+    is_topic_unfit = _is_topic_gone(progress) or encryption.encrypts or bool(encryption.lost)
+    if progress.has_switched and _locate(apply_patch(spec, changes)) == _locate(spec) and not is_topic_unfit:
         assert file.header is not None
         if apply_patch(spec, changes) != spec:
             raise _refuse("the store has its new topic; change its spec with kubectl, and repeat without --patch")
-        return RescuePlan(file, file.header, _locate(spec), switches=False, changes=request.changes if request else {})
+        plan = RescuePlan(file, file.header, _locate(spec), switches=False, changes=request.changes if request else {})
+        return _add_remains(plan, progress)
     source = seen.choose_source(file.header)
     if not changes and request is not None and not progress.has_switched:
         changes = request.changes
     if not changes and _is_topic_gone(progress) and any(each.follows_log for each in seen.copies):
         raise _refuse("the replicas read a topic that the operator can't find; check kafka.bootstrapServers")
-    wanted = _choose_spec(progress, changes, has_loss=_has_loss(progress, seen))
-    return RescuePlan(
+    wanted = _choose_spec(progress, changes, needs_new_topic=_has_loss(progress, seen) or encryption.needs_new_topic)
+    plan = RescuePlan(
         file,
         source,
         _locate(wanted),
@@ -103,7 +121,9 @@ def build_plan(progress: Progress, seen: Observation, changes: Manifest, file: R
         changes=build_patch(spec, wanted),
         undo=build_patch(wanted, spec),
         risks=seen.list_risks(source),
+        encryption=encryption,
     )
+    return _add_remains(plan, progress)
 
 
 def require_saved_content(progress: Progress, saved: Header) -> None:
@@ -118,6 +138,24 @@ def require_restored(path: str, saved: Header, *, backup_revision: int) -> None:
     if backup_revision != saved.revision:
         problem = f"the store has finished another restore, and lacks the data of {path}"
         raise _refuse(f"{problem}; keep this file, and restore it with `kubectl slkv restore`")
+
+
+def _add_remains(plan: RescuePlan, progress: Progress) -> RescuePlan:
+    """Add the work that is left to the user. After a switch, only the annotation knows the former topic."""
+    bound = _locate(progress.bound_spec)  # the new topic may have the same name in another Kafka
+    topics = (
+        {f"{bound.topic} at {bound.servers}"} if plan.encryption.encrypts and not _is_topic_gone(progress) else set()
+    )
+    keys, request = set(plan.encryption.retired), progress.request
+    if request is not None and (progress.has_switched or progress.awaits_data):
+        topics.update(request.plain_topics)
+        keys.update(request.retired_keys)
+    return replace(
+        plan,
+        plain_topics=tuple(sorted(topics)),
+        retired_keys=tuple(sorted(keys - {progress.wanted_key})),
+        lacks_recipients=bool(progress.wanted_key) and "backup" in progress.bound_spec and not progress.recipients,
+    )
 
 
 def _check_file(progress: Progress, file: RescueFile) -> None:
@@ -142,7 +180,7 @@ def _check_file(progress: Progress, file: RescueFile) -> None:
         raise _refuse(f"{file.path} exists, and is not the file of this rescue; name {wanted} with --file")
 
 
-def _choose_spec(progress: Progress, changes: Manifest, *, has_loss: bool) -> Manifest:
+def _choose_spec(progress: Progress, changes: Manifest, *, needs_new_topic: bool) -> Manifest:
     spec = progress.bound_spec
     wanted = apply_patch(spec, changes)
     if spec.get("writeMode", "Leader").lower() != "leader":
@@ -152,7 +190,7 @@ def _choose_spec(progress: Progress, changes: Manifest, *, has_loss: bool) -> Ma
     topic = spec["topic"]["name"]
     if "name" in changes.get("topic", {}):
         raise _refuse(f"a topic {topic} exists, and a rescue deletes none; name another one with --topic")
-    if not has_loss:
+    if not needs_new_topic:
         advice = "to move the store, name its new place with --topic or --bootstrap-servers"
         raise _refuse(f"the topic {topic} is not known to have lost data, and an outage needs no rescue; {advice}")
     return apply_patch(wanted, {"topic": {"name": _name_next_topic(topic)}})

@@ -18,6 +18,10 @@ _MEMBERS: Final = {
     "changes": ("changes", dict),
     "to": ("to", str),
     "undo": ("undo", dict),
+    "key": ("key", str),
+    "fileSecret": ("file_secret", str),
+    "plainTopics": ("plain_topics", tuple),
+    "retiredKeys": ("retired_keys", tuple),
     "cancelling": ("is_cancelling", bool),
 }
 
@@ -29,7 +33,7 @@ def describe_content(header: Header) -> str:
 
 @dataclass(frozen=True, slots=True)
 class RescueRequest:
-    """The annotation. The operator reads only `topic_id` and `to`.
+    """The annotation. The operator reads only `topic_id`, `run`, `to`, `key` and `file_secret`.
 
     Attributes:
         topic_id: the topic that the store leaves.
@@ -40,6 +44,10 @@ class RescueRequest:
         to: `SERVERS/TOPIC`. It requests the switch, and comes together with the changes.
         undo: the patch that takes the changes back, while the spec has them.
         is_cancelling: the writes may have resumed.
+        key: `SECRET/NAME` of the new topic's key; empty for a plain topic.
+        file_secret: the Secret with the file's key; empty for a plain file.
+        plain_topics: see `RescuePlan`.
+        retired_keys: see `RescuePlan`.
     """
 
     topic_id: str
@@ -50,6 +58,10 @@ class RescueRequest:
     to: str = ""
     undo: Manifest = field(default_factory=dict)
     is_cancelling: bool = False
+    key: str = ""
+    file_secret: str = ""
+    plain_topics: tuple[str, ...] = ()
+    retired_keys: tuple[str, ...] = ()
 
     @classmethod
     def parse(cls, text: str) -> Self | None:
@@ -80,6 +92,32 @@ class Progress:
     def rescue(self) -> Manifest:
         """`status.rescue`; empty if the operator knows of no rescue."""
         return dict(self.manifest.get("status", {}).get("rescue", {}))
+
+    @property
+    def encryption(self) -> Manifest:
+        """`status.encryption`; empty if the bound topic is plain."""
+        return dict(self.manifest.get("status", {}).get("encryption", {}))
+
+    @property
+    def wanted_encryption(self) -> Manifest:
+        """`spec.encryption`; empty if a new topic would be plain."""
+        return dict(self.manifest["spec"].get("encryption", {}))
+
+    @property
+    def wanted_key(self) -> str:
+        """`SECRET/NAME` of the key in the spec; empty if it has none."""
+        wanted = self.wanted_encryption
+        return f"{wanted['secretName']}/{wanted['key']}" if wanted else ""
+
+    @property
+    def file_secret(self) -> str:
+        """The name of the Secret with the key of an encrypted rescue file."""
+        return f"{self.manifest['metadata']['name']}-rescue-key"
+
+    @property
+    def recipients(self) -> list[str]:
+        """`spec.backup.recipients`."""
+        return list(self.manifest["spec"].get("backup", {}).get("recipients", ()))
 
     @property
     def has_switched(self) -> bool:

@@ -1,5 +1,6 @@
 """Stops the writes, and brings all data of the replicas into a verified file."""
 
+from sharedlogkv.cli.backup.age_keys import AgeKeys
 from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.backup.replicas import read_summary
 from sharedlogkv.cli.backup.restore import verify_file
@@ -16,7 +17,7 @@ from sharedlogkv.client.messages import Request
 from sharedlogkv.client.transport import Transport
 
 
-async def save_data(store: RescuedStore, plan: RescuePlan, *, allows_data_loss: bool) -> Header:
+async def save_data(store: RescuedStore, plan: RescuePlan, keys: AgeKeys, *, allows_data_loss: bool) -> Header:
     """Return the first line of the file. The replicas may have changed since the plan, so they are judged again."""
 
     def accept(risks: list[str]) -> None:
@@ -34,8 +35,8 @@ async def save_data(store: RescuedStore, plan: RescuePlan, *, allows_data_loss: 
             await _require_same_map(transport, source)
             if source.follows_log or (isinstance(plan.source, ReplicaCopy) and plan.source.follows_log):
                 accept(await _catch_up(transport))
-            await save_replica(transport, file, replaces=plan.file.header is not None)
-    header = verify_file(file).header
+            await save_replica(transport, file, replaces=plan.file.header is not None, keys=keys)
+    header = verify_file(file, keys=keys).header
     accept(list_gaps(header, planned=plan.source))
     latest = await store.observe()
     latest.require_unchanged(header)

@@ -1,11 +1,13 @@
 """The plan of a rescue, as text and as JSON."""
 
+import itertools
 import json
+from collections.abc import Sequence
 
 from sharedlogkv.cli.plugin.kubectl import Manifest
 from sharedlogkv.cli.plugin.rescue.observation import Observation, ReplicaCopy
 from sharedlogkv.cli.plugin.rescue.plan import RescuePlan
-from sharedlogkv.cli.terminal.text import escape_text, format_count, format_table
+from sharedlogkv.cli.terminal.text import escape_text, format_count, format_names, format_table
 
 
 def format_plan(plan: RescuePlan, seen: Observation) -> list[str]:
@@ -13,7 +15,7 @@ def format_plan(plan: RescuePlan, seen: Observation) -> list[str]:
     rows = [_format_row(each, seen.statuses[each.pod]) for each in seen.copies if plan.switches]
     table = [*format_table([("REPLICA", "REVISION", "KEYS", "DATA", "WARNINGS"), *rows]), ""] if rows else []
     steps = [f"{number}. {step}" for number, step in enumerate(_list_steps(plan), start=1)]
-    return [*table, *map(escape_text, [*steps, "", *_list_effects(plan, seen)])]
+    return [*table, *map(escape_text, [*steps, "", *_describe_encryption(plan), *_list_effects(plan, seen)])]
 
 
 def build_plan_json(plan: RescuePlan) -> Manifest:
@@ -25,7 +27,52 @@ def build_plan_json(plan: RescuePlan) -> Manifest:
         "topic": plan.destination.topic,
         "changes": plan.changes,
         "risks": list(plan.risks),
+        "encryption": _describe_encryption(plan),
+        "fileSecret": plan.file.secret or None,
+        "remainingSteps": list_remaining_steps(plan),
     }
+
+
+def list_remaining_steps(plan: RescuePlan) -> list[str]:
+    """Return the user's work after the rescue."""
+    if not plan.file.secret:
+        return [f"{plan.file.path} is not encrypted; delete it and any old topic when you have checked the store"]
+    steps = [f"check the store, then delete {plan.file.path} and its key, the Secret {plan.file.secret}"]
+    if plan.lacks_recipients:
+        steps.append("set spec.backup.recipients, because an encrypted store gets no plain backups")
+    if plan.plain_topics:
+        topics = " and ".join(plan.plain_topics)
+        steps.append(f"take a new backup, then delete the plain data: the old topic {topics}, and all plain backups")
+    else:
+        steps.append("delete any old topic")
+    if plan.retired_keys:
+        steps.append(f"remove {_name_keys(plan.retired_keys)}, unless needed for another store")
+    return steps
+
+
+def _name_keys(entries: Sequence[str]) -> str:
+    """Return the words for sorted entries of the form `SECRET/NAME`."""
+    groups = itertools.groupby((entry.partition("/") for entry in entries), key=lambda parts: parts[0])
+    return " and ".join(
+        f"{format_names('key', [name for _, _, name in group])} of the Secret {secret}" for secret, group in groups
+    )
+
+
+def _describe_encryption(plan: RescuePlan) -> list[str]:
+    change, lines = plan.encryption, []
+    if change.lost:
+        lines.append(f"No Secret has {format_names('key', change.lost)} of the old topic, so no new pod can read it.")
+    if change.encrypts:
+        lines.append(f"The store becomes encrypted, with {_name_keys([change.key])}.")
+    elif change.decrypts:
+        lines.append("The store becomes PLAIN, because its spec has no encryption. Readers of the topic see all data.")
+    elif change.key:
+        lines.append(f"The store stays encrypted, and then needs only {_name_keys([change.key])}.")
+    if change.retired:
+        lines.append(f"This retires {_name_keys(change.retired)}.")
+    if plan.file.secret:
+        lines.append(f"The file is encrypted. Its key is kept in the Secret {plan.file.secret}.")
+    return lines
 
 
 def _format_row(copy: ReplicaCopy, status: Manifest) -> tuple[object, ...]:
@@ -58,4 +105,6 @@ def _list_effects(plan: RescuePlan, seen: Observation) -> list[str]:
         effects.append("The log can't be read, so a write that no running replica has applied is lost.")
     if any(status.get("foreignRecords") for status in seen.statuses.values()):
         effects.append("Another program has written to the topic. Stop it first, because the rescue can't.")
+    if plan.file.secret:  # an interrupted command may never print its last lines
+        effects += ["Afterwards:", *(f"- {step}" for step in list_remaining_steps(plan))]
     return [*effects, *(f"Warning: {risk}." for risk in plan.risks)]

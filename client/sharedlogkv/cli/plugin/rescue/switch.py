@@ -5,9 +5,11 @@ import secrets
 import time
 from dataclasses import replace
 
+from sharedlogkv.cli.backup.age_keys import AgeKeys
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.kubectl import Manifest
 from sharedlogkv.cli.plugin.rescue.cluster import RescuedStore
+from sharedlogkv.cli.plugin.rescue.file_key import require_stored
 from sharedlogkv.cli.plugin.rescue.options import RescueOptions
 from sharedlogkv.cli.plugin.rescue.plan import RescuePlan
 from sharedlogkv.cli.plugin.rescue.progress import Progress, RescueRequest, describe_content
@@ -32,16 +34,27 @@ class Switch:
         self._plan = plan
         self._options = options
         content = "" if plan.file.header is None else describe_content(plan.file.header)
-        self._request = RescueRequest(planned.topic["id"], secrets.token_hex(8), plan.file.path, content, plan.changes)
+        self._request = RescueRequest(
+            planned.topic["id"],
+            secrets.token_hex(8),
+            plan.file.path,
+            content,
+            plan.changes,
+            key=plan.encryption.key,
+            file_secret=plan.file.secret,
+            plain_topics=plan.plain_topics,
+            retired_keys=plan.retired_keys,
+        )
 
-    async def run(self) -> None:
-        """Return once the store is bound to the new topic. Raises `PlanOutdated` or `CommandFailed`."""
+    async def run(self, keys: AgeKeys) -> None:
+        """Save the file with `keys`, and wait for the new topic. Raises `PlanOutdated` or `CommandFailed`."""
         plan = self._plan
         await self._take_over()
         try:
             await self._await_hold()
             await self._write(self._request, plan.changes, is_dry_run=True)  # a mistake must not stop the writes
-            header = await save_data(self._store, plan, allows_data_loss=self._options.allows_data_loss)
+            header = await save_data(self._store, plan, keys, allows_data_loss=self._options.allows_data_loss)
+            await require_stored(self._store, plan.file, keys)
             self._request = replace(self._request, content=describe_content(header))
             await self._write(replace(self._request, to="/".join(plan.destination), undo=plan.undo), plan.changes)
             await self._await_switch()
@@ -58,7 +71,7 @@ class Switch:
             is_same_place = (
                 now.topic["id"] == before.topic["id"] and now.bound_spec["kafka"] == before.bound_spec["kafka"]
             )
-            if not is_same_place or now.request != before.request:
+            if not is_same_place or now.request != before.request or now.wanted_key != before.wanted_key:
                 raise PlanOutdated
             if await self._store.write(now, self._request, now.undo):
                 return

@@ -1,0 +1,115 @@
+"""Compares the encryption of a store's topic with `spec.encryption`, which the new topic of a rescue gets.
+
+An entry of a Secret is written `SECRET/NAME`. Keys are compared by their ids, because an entry may have been renamed,
+or overwritten with another key.
+"""
+
+import contextlib
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final, TypeAlias
+
+from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.plugin.rescue.observation import Observation
+from sharedlogkv.cli.plugin.rescue.progress import Progress
+from sharedlogkv.kafka.topic_keys import derive_key_id, parse_key
+
+Secrets: TypeAlias = Mapping[str, Mapping[str, bytes] | None]
+"""The entries of each Secret of `list_key_secrets`; None for a missing Secret."""
+
+
+@dataclass(frozen=True, slots=True)
+class EncryptionChange:
+    """The effect of a new topic on the encryption.
+
+    Attributes:
+        was_encrypted: True if the bound topic is encrypted.
+        key: the entry with the only key of the new topic; empty for a plain topic.
+        retired: the entries that only the bound topic needs.
+        lost: the names of the keys that the bound topic needs, and that no entry has.
+    """
+
+    was_encrypted: bool = False
+    key: str = ""
+    retired: Sequence[str] = ()
+    lost: Sequence[str] = ()
+
+    @property
+    def encrypts(self) -> bool:
+        """True if a plain topic is replaced by an encrypted one."""
+        return bool(self.key) and not self.was_encrypted
+
+    @property
+    def decrypts(self) -> bool:
+        """True if an encrypted topic is replaced by a plain one."""
+        return self.was_encrypted and not self.key
+
+    @property
+    def needs_new_topic(self) -> bool:
+        """True if the change is a reason to rescue a healthy store."""
+        return self.encrypts or self.decrypts or bool(self.retired or self.lost)
+
+
+STAYS_PLAIN: Final = EncryptionChange()
+
+
+def list_key_secrets(progress: Progress) -> set[str]:
+    """Return the names of the Secrets with the keys of the bound topic and of a new one."""
+    return {each["secretName"] for each in (progress.encryption, progress.wanted_encryption) if each.get("secretName")}
+
+
+def plan_encryption(progress: Progress, seen: Observation, secrets: Secrets) -> EncryptionChange:
+    """Return the change. Raises `CommandFailed` if new pods could not use `spec.encryption`."""
+    statuses = {} if progress.has_switched else seen.statuses  # after the switch, old pods may still answer
+    if progress.wanted_key:
+        _require_usable_key(progress, secrets)
+        if old := [pod for pod, status in statuses.items() if "encryption" not in status.get("features", ())]:
+            problem = f"{min(old)} is of an earlier release, which can't encrypt"
+            advice = "upgrade the store first, or remove spec.encryption"
+            raise CommandFailed(f"{problem}; {advice}", ExitStatus.CONDITION_FAILED)
+    reports = [progress.encryption, *(status.get("encryption") or {} for status in statuses.values())]
+    needed = {key["id"]: key["name"] for report in reports for key in report.get("neededKeys", ())}
+    ids = _derive_ids(secrets)
+    former = needed.keys() - {ids.get(progress.wanted_key)}
+    return EncryptionChange(
+        was_encrypted=bool(progress.encryption or needed),
+        key=progress.wanted_key,
+        retired=tuple(sorted(entry for entry, key_id in ids.items() if key_id in former)),
+        lost=tuple(name for key_id, name in needed.items() if key_id not in ids.values()),
+    )
+
+
+def require_encrypted(progress: Progress) -> None:
+    """Raise `CommandFailed` if a restore would write plain data although the spec has `encryption`."""
+    if progress.wanted_key and not progress.encryption:
+        problem = f"the spec has encryption, but the new topic {progress.topic['name']} is plain, so it got no data"
+        advice = "check that the operator is of this release, and repeat the command"
+        raise CommandFailed(f"{problem}; {advice}", ExitStatus.CONDITION_FAILED)
+
+
+def _require_usable_key(progress: Progress, secrets: Secrets) -> None:
+    secret, name = progress.wanted_encryption["secretName"], progress.wanted_encryption["key"]
+    entries = secrets[secret]
+    content = "its former key, or a new one from `openssl rand -base64 32`"
+    if entries is None:
+        problem = f"the Secret {secret} does not exist; create it, and give its entry '{name}' {content}"
+    elif name not in entries:
+        problem = f"the Secret {secret} has no entry '{name}'; correct encryption.key, or add the entry with {content}"
+    else:
+        try:
+            parse_key(entries[name])
+        except ValueError as error:
+            problem = f"the entry '{name}' of the Secret {secret} is no key: {error}"
+        else:
+            return
+    raise CommandFailed(f"new pods could not start, because {problem}", ExitStatus.CONDITION_FAILED)
+
+
+def _derive_ids(secrets: Secrets) -> dict[str, str]:
+    """Return the id of each entry that is a key."""
+    ids = {}
+    for secret, entries in secrets.items():
+        for name, content in (entries or {}).items():
+            with contextlib.suppress(ValueError):
+                ids[f"{secret}/{name}"] = derive_key_id(parse_key(content))
+    return ids

@@ -1,0 +1,43 @@
+"""Resources, replicas and files, as `kubectl slkv rescue` sees them."""
+
+from sharedlogkv.cli.backup.header import Header
+from sharedlogkv.cli.plugin.rescue.observation import Observation
+from sharedlogkv.cli.plugin.rescue.plan import RescueFile
+from sharedlogkv.cli.plugin.rescue.progress import ANNOTATION, Progress, RescueRequest, describe_content
+
+NEW_FILE = RescueFile("/rescue.slkv.gz")
+HEADER = Header(7, "", 3, store="s", store_name="cluster/shop/orders")
+SAVED = NEW_FILE._replace(header=HEADER)
+MOVE = {"topic": {"name": "shop.next"}}
+REQUEST = RescueRequest("old", "run", SAVED.path, describe_content(HEADER), MOVE)
+
+
+def build_progress(request=None, *, name="shop.orders", reason="Verified", has_switched=False, **spec):
+    annotations = {ANNOTATION: request.encode()} if request else {}
+    metadata = {"name": "orders", "namespace": "shop", "generation": 1, "annotations": annotations}
+    status = {
+        "topic": {"id": "old", "name": name},
+        "conditions": [{"type": "TopicReady", "reason": reason, "observedGeneration": 1}],
+    }
+    if has_switched:
+        status |= {"topic": {"id": "new", "name": "shop.next"}, "rescue": {"topicId": "old", "state": "Restoring"}}
+    spec = {"kafka": {"bootstrapServers": "old:9092"}, "writeMode": "Leader", **spec}
+    return Progress({"metadata": metadata, "spec": spec, "status": status})
+
+
+def replica(revision=7, *, position=0, complete=True, lost=False, detached=False, **members):
+    return {
+        "features": ["rescue", "encryption"],
+        "writeMode": "Leader",
+        "writes": "Stopped",
+        "map": {"complete": complete, "lastCopy": lost or detached, "detached": detached},
+        "store": {"id": "s", "revision": revision, "keys": 3},
+        "log": {"position": position, "unavailableSeconds": 0},
+        "restore": {"state": "None"},
+        "warnings": [],
+        **members,
+    }
+
+
+def observe(*statuses, **silent):
+    return Observation(dict(zip("abcd", statuses, strict=False)), silent)
