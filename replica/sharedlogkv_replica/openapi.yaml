@@ -1500,7 +1500,7 @@ components:
           properties:
             revision: {$ref: "#/components/schemas/Revision"}
             time: {type: string, format: date-time}
-            cause: {enum: [compaction, restore, take-over, lost-records]}
+            cause: {enum: [compaction, restore, take-over, lost-records, hidden]}
         error: {$ref: "#/components/schemas/Problem"}
     PastLine:
       description: The first line has `end`, and the last one `revision` or `error`. The others have changes.

@@ -31,8 +31,11 @@ Fields:
         `backupRevision` is 0 until a restore begins. The field is null until the whole log is read.
     digest.state: `matches` or `differs` from the leader's digest of the map, or `unchecked`. It also `differs` if a
         recount in the background finds damage.
-    map: `lastCopy` is true if the map may have data that the log has lost. `complete` is false if it lacks data or is
-        wrong. `detached` is true if it no longer follows the log. The field is null without a map.
+    map: `lastCopy` is true if the map may have data that a new replica could not read from the log. `complete` is
+        false if it lacks data or is wrong. `detached` is true if it no longer follows the log. The field is null
+        without a map.
+    encryption: The `key` for new records, the `loadedKeys`, and the `neededKeys` of the topic, each with `name` and
+        `id`. The field is missing in a plain store.
     writes: `Accepted`; or after `POST /writes/stop`, `Stopping` while a write is in flight, and then `Stopped`.
     foreignRecords: Number of records that no leader wrote (docs/topic-format.md#foreign-records).
     warnings: Problems that need action, each with `reason` and `message` (docs/operations.md#runbook).
@@ -74,6 +77,8 @@ from sharedlogkv_replica.replication.replica import VERSION, Replica
 from sharedlogkv_replica.replication.tenants.quota_status import describe_quotas
 
 FEATURES: Final = (
+    "historyStarts",
+    "encryption",
     "maxTxnOps",
     "quotas",
     "readLimit",
@@ -131,6 +136,7 @@ def build_status(replica: Replica) -> dict[str, object]:
         "restore": _describe_restore(state.parts.restore, is_restoring=state.is_restoring) if state.has_map else None,
         "digest": {"state": state.digest_check.state.value},
         "map": describe_map(replica) if state.has_map else None,
+        **({} if replica.log.keyring is None else {"encryption": replica.log.keyring.describe()}),
         "writes": replica.write_path.status,
         "foreignRecords": state.foreign_records,
         "warnings": [{"reason": reason, "message": message} for reason, message in warnings.items()],
@@ -158,9 +164,9 @@ def build_status(replica: Replica) -> dict[str, object]:
 
 def describe_map(replica: Replica) -> dict[str, bool]:
     """Return the `map` object of the `/status` document."""
-    verdict = replica.state.verdict
+    verdict, keyring = replica.state.verdict, replica.log.keyring
     return {
-        "lastCopy": verdict.is_last_copy,
+        "lastCopy": verdict.is_last_copy or (keyring is not None and keyring.has_last_copy),
         "complete": verdict.is_complete,
         "detached": not replica.state.follows_log,
     }

@@ -20,6 +20,7 @@ from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.reads import Reads
 from sharedlogkv_replica.service.state import StoreState
+from sharedlogkv_replica.service.tenants.hidden_past import HiddenPast
 from sharedlogkv_replica.service.tenants.shares import tenant_of
 from sharedlogkv_replica.service.transaction_rights import require_branch_rights
 
@@ -28,11 +29,12 @@ from sharedlogkv_replica.service.transaction_rights import require_branch_rights
 class BranchReads:
     """Checks a read-only branch, and creates its `BranchRead`. All these reads share the attributes."""
 
-    def __init__(self, replica: Replica, state: StoreState, guard: Guard, reads: Reads) -> None:
+    def __init__(self, replica: Replica, state: StoreState, guard: Guard, hidden: HiddenPast, reads: Reads) -> None:
         self.store = replica.store
         self.past_views = replica.past_views
         self.state = state
         self.guard = guard
+        self.hidden = hidden
         self.reads = reads
 
     def check(self, call: Call, branch: Branch, *, is_linearizable: bool) -> "BranchRead":
@@ -53,6 +55,7 @@ class BranchReads:
         """
         self.guard.require(call, Action.READ, (key, key_end(key)))
         self.reads.require_admission()
+        self.hidden.require_present_key(call, key)
         return self.store.get_visible(key)
 
 
@@ -88,6 +91,7 @@ class BranchRead:
         """Return the result if the branch has only single keys of the present; None if it is long work."""
         self._require_rights()
         if self._single_key is not None:
+            self._shared.hidden.require_present_key(self._call, self._single_key.key)
             revision = self._shared.state.revision
             return BranchResult(revision, steps=(read_key(self._shared.store, self._single_key, revision),))
         for part in list_parts(self._branch):
@@ -118,6 +122,7 @@ class BranchRead:
 
     def _advance(self) -> BranchResult | None:
         if self._reader is None:
+            self._shared.hidden.require_branch(self._call, self._branch)
             state = self._shared.state
             self._reader = BranchReader(
                 self._branch,

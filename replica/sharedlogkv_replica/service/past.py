@@ -13,6 +13,7 @@ from sharedlogkv_replica.aio import clock, idle, long_work
 from sharedlogkv_replica.core.access.authorization import Action, KeyRange, allowed_ranges
 from sharedlogkv_replica.core.changes.moments import Moment, find_revision_at
 from sharedlogkv_replica.core.past.change_scan import ChangeScan, Hole, HoleCause
+from sharedlogkv_replica.core.past.hidden_changes import HiddenChanges
 from sharedlogkv_replica.core.past.past_scan import Change, PastScan, ScanRefusal, ScanStep, ScanTarget
 from sharedlogkv_replica.core.records import START, Batch, Position, Revision
 from sharedlogkv_replica.core.tenants.shares import Pool
@@ -31,6 +32,7 @@ from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.replication.resources.load import READS
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.guard import Guard
+from sharedlogkv_replica.service.tenants.hidden_past import HiddenPast
 from sharedlogkv_replica.service.tenants.shares import require_share, tenant_of
 
 MAX_SCANS: Final = 2
@@ -87,10 +89,11 @@ class PastReads:
         scans: the running scans.
     """
 
-    def __init__(self, replica: Replica, guard: Guard) -> None:
+    def __init__(self, replica: Replica, guard: Guard, hidden: HiddenPast) -> None:
         self.scans = Pool("reads of the past", lambda: ALL_SCANS)
         self.replica = replica
         self.guard = guard
+        self.hidden = hidden
 
     def open(self, call: Call, target: ScanTarget, key_range: KeyRange) -> "PastRead":
         """Return a read of a range at `target`. The map must have reached a revision in `target`.
@@ -175,7 +178,9 @@ class PastRead:
         self._key_range = key_range
         self._end_ms = clock.unix_ms() - reads.replica.lag_ms()  # no record after `end` is older
         self._oldest_served = find_oldest_served(reads.replica)
-        self._scan = PastScan(target, key_range, end=self.end, creates_key=self._creates_key)
+        self._start = reads.hidden.find_start(call, key_range)
+        self._hidden = HiddenChanges(reads.hidden.select_starts(call.require_caller()), reads.replica.store.get)
+        self._scan = PastScan(target, key_range, end=self.end, creates_key=self._creates_key, admit=self._hidden.admit)
 
     @property
     def revision(self) -> Revision:
@@ -223,6 +228,9 @@ class PastRead:
 
     async def _require_in_reach(self) -> None:
         replica, scan, target = self._reads.replica, self._scan, self._target
+        if scan.revision < self._start or self._hidden.missing_keys:
+            cause = f"it needs changes up to revision {self._start}, which historyStarts hides; ask an admin"
+            raise PastOutOfReach(self._format_target(), cause)
         await self._require_beginning()
         description = await replica.log.describe()  # it also fails if the log was replaced
         lag_ms, ahead_ms = description.compaction_lag_seconds * 1000, self._measure_clock_ms(description)
@@ -274,7 +282,8 @@ class ChangeRead:
         self._call = call
         self._key_range = key_range
         self._ranges = self._find_ranges()
-        self.scan = ChangeScan(self._ranges, after=after, until=until, end=self.end)
+        starts = reads.hidden.select_starts(call.require_caller())
+        self.scan = ChangeScan(self._ranges, after=after, until=until, end=self.end, starts=starts)
 
     async def read_changes(self) -> AsyncGenerator[list[Change], None]:
         """Yield the changes of each part of the log. It raises the errors of `PastRead`, except `PastOutOfReach`."""

@@ -16,7 +16,7 @@ from sharedlogkv_replica.core.reads.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.reads.token import Token
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV
-from sharedlogkv_replica.core.storage.store import Versioned, WithOrigin
+from sharedlogkv_replica.core.storage.store import Versioned, WithOrigin, prefix_end
 from sharedlogkv_replica.errors import Overloaded, WaitTimeout
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.replication.resources.load import READS
@@ -31,6 +31,7 @@ from sharedlogkv_replica.service.permissions import WRITER
 from sharedlogkv_replica.service.read_waits import ReadOptions, ReadWaits
 from sharedlogkv_replica.service.sizes import measure_for
 from sharedlogkv_replica.service.state import StoreState
+from sharedlogkv_replica.service.tenants.hidden_past import HiddenPast
 from sharedlogkv_replica.service.tenants.shares import tenant_of
 
 SHED_REASON: Final = (
@@ -62,12 +63,19 @@ class Reads:
     """
 
     def __init__(
-        self, replica: Replica, state: StoreState, guard: Guard, counters: ServiceCounters, defaults: ReadOptions
+        self,
+        replica: Replica,
+        state: StoreState,
+        guard: Guard,
+        hidden: HiddenPast,
+        counters: ServiceCounters,
+        defaults: ReadOptions,
     ) -> None:
         self.defaults = defaults
         self._replica = replica
         self._state = state
         self._guard = guard
+        self._hidden = hidden
         self._counters = counters
         self._store = replica.store
         self._foreign = replica.store.foreign.pending
@@ -179,6 +187,7 @@ class Reads:
     def get(self, call: Call, key: bytes) -> Lookup:
         """Read the present value of a key. Raises `AccessDenied` if the caller may not read it."""
         self._guard.require(call, Action.READ, (key, key_end(key)))
+        self._hidden.require_present_key(call, key)
         return Lookup(self._store.get_with_origin(key), key in self._foreign)
 
     def get_at(self, call: Call, key: bytes, revision: Revision) -> Lookup | None:
@@ -191,6 +200,7 @@ class Reads:
         present = self.get(call, key)
         if revision == self._state.revision:
             return present
+        self._hidden.require_visible(call, (key, key_end(key)), revision)
         self.require_past(revision)
         store = self._replica.past_views.at(revision, tenant_of(call.require_caller()))
         if store is None:
@@ -210,7 +220,7 @@ class Reads:
         """
         if not (self._is_eventual_by_default and self._guard.may_read_at_once(call, key) and self._state.is_ready):
             return None
-        return None if self._foreign and key in self._foreign else self._store.get(key)
+        return None if self._hidden.is_map_behind or (self._foreign and key in self._foreign) else self._store.get(key)
 
     def list_keys(self, call: Call, query: KeyPageQuery) -> KeyPage | KeyPageQuery:
         """Return a page of the keys that the caller may read. This is long work: it may return the query to go on with.
@@ -219,11 +229,13 @@ class Reads:
             HistoryGone: the history does not reach back to the revision of the query.
         """
         revision = self._state.revision if query.revision is None else query.revision
+        self._hidden.require_visible(call, (query.start, query.end), revision)
         store = self._replica.past_views.at(revision, tenant_of(call.require_caller()))
         return query if store is None else scan_keys(store, query, call.require_caller(), revision=revision)
 
     def list_tree(self, call: Call, query: TreeQuery) -> TreePage | TreeQuery:
         """Return a page of the present keys without their values. This is long work, like `list_keys`."""
+        self._hidden.require_visible(call, (query.start, prefix_end(query.prefix)), self._state.revision)
         return scan_tree(self._store, query, call.require_caller())
 
     def measure_store(self, call: Call) -> tuple[int, int]:

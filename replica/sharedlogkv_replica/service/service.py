@@ -15,6 +15,7 @@ from sharedlogkv_replica.service.read_waits import ReadOptions
 from sharedlogkv_replica.service.reads import Reads
 from sharedlogkv_replica.service.state import StoreState
 from sharedlogkv_replica.service.status import StatusService
+from sharedlogkv_replica.service.tenants.hidden_past import HiddenPast
 from sharedlogkv_replica.service.users import Users
 from sharedlogkv_replica.service.watch import WatchService
 from sharedlogkv_replica.service.writes import Writes
@@ -53,12 +54,13 @@ class Service:
         self.guard = guard
         self.counters = ServiceCounters()
         self.state = StoreState(replica)
-        self.reads = Reads(replica, self.state, guard, self.counters, read_defaults)
-        self.branch_reads = BranchReads(replica, self.state, guard, self.reads)
+        hidden = HiddenPast(self.state, guard)
+        self.reads = Reads(replica, self.state, guard, hidden, self.counters, read_defaults)
+        self.branch_reads = BranchReads(replica, self.state, guard, hidden, self.reads)
         self.status = StatusService(replica, guard)
-        self.writes = Writes(replica, self.state, guard, self.counters)
-        self.watches = WatchService(replica, guard, self.counters)
+        self.writes = Writes(replica, self.state, guard, hidden, self.counters)
+        self.watches = WatchService(replica, guard, hidden, self.counters)
         self.members = Members(replica)
-        self.past = PastReads(replica, guard)
+        self.past = PastReads(replica, guard, hidden)
         self.users = Users(replica, self.state, guard, logins)
         self.backups = Backups(replica, self.state, guard, self.users)

@@ -29,6 +29,7 @@ from sharedlogkv_replica.service.counters import ServiceCounters
 from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.long_poll import LongPoll
 from sharedlogkv_replica.service.past import find_revision_in_history
+from sharedlogkv_replica.service.tenants.hidden_past import HiddenPast
 from sharedlogkv_replica.service.tenants.shares import require_share, tenant_of
 
 Start: TypeAlias = Revision | Token | Moment | Literal["now", "oldest"]
@@ -57,8 +58,9 @@ class WatchService:
         senders: the number of watchers that are sending a list of changes, by the `id` of the list.
     """
 
-    def __init__(self, replica: Replica, guard: Guard, counters: ServiceCounters) -> None:
+    def __init__(self, replica: Replica, guard: Guard, hidden: HiddenPast, counters: ServiceCounters) -> None:
         self._replica = replica
+        self._hidden = hidden
         self.guard: Final = guard
         self.counters: Final = counters
         self.load: Final = replica.state.load
@@ -96,6 +98,9 @@ class WatchService:
             self.guard.require(call, Action.READ, key_range)
         ranges = _readable_ranges(call.require_caller(), key_range)
         revision = self._find_start(after, with_previous=with_previous)
+        if after == "oldest":
+            revision = Revision(max(revision, self._hidden.find_start(call, key_range)))
+        self._hidden.require_visible(call, key_range, revision)
         tenant = tenant_of(call.require_caller())
         watch = self.watches.open(
             ranges, after=revision, with_previous=with_previous, on_ready=_do_nothing, tenant=tenant
@@ -112,6 +117,7 @@ class WatchService:
         size_bytes = WATCHER_BYTES + 2 * (len(key_range[0]) + len(key_range[1] or b""))
         tenant = require_share(self.guard.audit, call, self.memory, size_bytes)
         self._require_room(size_bytes)
+        self._hidden.require_visible(call, key_range, after)
         self.require_not_compacted(after)
         watch = self.watches.open(
             (key_range,),

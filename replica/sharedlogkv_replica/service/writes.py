@@ -37,6 +37,7 @@ from sharedlogkv_replica.service.request_ids import build_request_id
 from sharedlogkv_replica.service.result_sizes import estimate_result_bytes
 from sharedlogkv_replica.service.sizes import hide_sizes
 from sharedlogkv_replica.service.state import StoreState
+from sharedlogkv_replica.service.tenants.hidden_past import HiddenPast
 from sharedlogkv_replica.service.tenants.refusal_brake import RefusalBrake
 from sharedlogkv_replica.service.tenants.shares import tenant_of
 from sharedlogkv_replica.service.tenants.write_limiter import WriteLimiter
@@ -65,12 +66,15 @@ class CheckedWrite:
 class Writes:
     """Writes through one replica."""
 
-    def __init__(self, replica: Replica, state: StoreState, guard: Guard, counters: ServiceCounters) -> None:
+    def __init__(
+        self, replica: Replica, state: StoreState, guard: Guard, hidden: HiddenPast, counters: ServiceCounters
+    ) -> None:
         self._replica = replica
         self._store = replica.store
         self._load = replica.state.load
         self._state = state
         self._guard = guard
+        self._hidden = hidden
         self._counters = counters
         room = WriteRoom(replica.queue_limits.writes, replica.queue_limits.size_bytes)
         self._limiter = WriteLimiter(replica, counters, room)
@@ -94,7 +98,7 @@ class Writes:
             self._state.require_leader("transactions")
         _check_keys(transaction)
         check_transaction(transaction)
-        require_rights(self._guard, call, transaction)
+        self._require_rights(call, transaction)
         caller, request_id = call.require_caller(), None
         if idempotency_key is not None and not is_read_only(transaction):
             request_id = build_request_id(idempotency_key, user=caller.name, transaction=transaction)
@@ -112,11 +116,17 @@ class Writes:
     def confirm(self, call: Call, write: CheckedWrite) -> None:
         """Check a write again after time has passed. Raises `AccessDenied` if its caller may no longer send it."""
         self._guard.admit_again(call)
-        require_rights(self._guard, call, write.transaction)
+        self._require_rights(call, write.transaction)
         caller = call.require_caller()
         write.transaction = msgspec.structs.replace(
             write.transaction, user=caller.name, is_admin=is_admin(caller), auth_revision=caller.auth_revision
         )
+
+    def _require_rights(self, call: Call, transaction: Transaction) -> None:
+        require_rights(self._guard, call, transaction)
+        for operation in transaction.then:
+            if isinstance(operation, Branch):
+                self._hidden.require_branch(call, operation)
 
     def send(self, write: CheckedWrite) -> FutureLike:
         """Start a write, and return the future for `take_result`. Raises `NotReady` if the map was dropped."""
@@ -178,7 +188,11 @@ class Writes:
             raise hide_sizes(call.require_caller(), full) from None
         except ReplicaError as error:
             raise self._replica.explain(error) from None
-        if not isinstance(result, TransactionResult):
+        if not isinstance(result, TransactionResult) or (
+            write is not None
+            and result.repeated
+            and self._hidden.hides_write(call.require_caller(), write.transaction, result.revision)
+        ):
             raise RequestIdReused(
                 "an earlier write had this Idempotency-Key, and asked for something else; take a new one per write"
             )

@@ -22,6 +22,7 @@ MANAGED = {"enabled": True, "userManagement": True}
 ACCESS_FIELDS = {
     "spec.access.limits.readBytesPerSecond": {"limits": {"readBytesPerSecond": "1Mi"}},
     "spec.access.users[].limits.readBytesPerSecond": {"users": [USER | {"limits": {"readBytesPerSecond": "2k"}}]},
+    "spec.access.historyStarts": {"historyStarts": [{"prefix": "a/", "revision": 7}]},
     "spec.access.quotas": {"quotas": [{"prefix": "a/", "maxBytes": "1Ki"}]},
     "spec.access.defaultQuotaBytes": {"defaultQuotaBytes": "1Gi"},
     "spec.access.limits.writeBytesPerSecond": {"limits": {"writeBytesPerSecond": "1Mi"}},
@@ -65,6 +66,7 @@ async def test_quotas_and_limits_change_only_the_access_file_and_leave_no_trace(
     await change(world, access=PLAIN["access"] | fields)
     access = read_access(world)
     assert (access["quotas"], access["defaultQuotaBytes"]) == ([{"prefix": "a/", "maxBytes": 1024}], 1 << 30)
+    assert parse_access_policy(world.read_secret("store-replica")["access.json"]).history_starts == {b"a/": 7}
     assert [each["limits"]["writeBytesPerSecond"] for each in (access, access["users"][-1])] == [1 << 20, 2000]
     assert read_template(world) == template
     assert "FieldsIgnored" not in parse_conditions(world.body)

@@ -29,6 +29,7 @@ _CAUSES: Final = {
     "restore": "the store was restored from a backup, which has only the last change of each key",
     "take-over": "the store has taken over its topic, which may be a copy",
     "lost-records": "the log has lost older records",
+    "hidden": "an admin has hidden older changes (historyStarts)",
 }
 
 

@@ -137,7 +137,7 @@ def build_access_file(
         "open": access.mode is AccessMode.OPEN,
         "users": [{"name": name, **user, **credentials[name]} for name, user in users.items()],
         "limits": _cap_numbers(access.limits),
-        **_build_quotas(access),
+        **_build_prefix_members(access),
         # Removing the common names is not enough, because the users from etcd's API are not in this file.
         **({"clientCertificates": False} if ca_problem and resource.spec.etcd.user_management else {}),
         "corsOrigins": access.cors_origins,
@@ -159,10 +159,11 @@ def find_entry_problem(
     return None
 
 
-def _build_quotas(access: AccessSpec) -> JsonObject:
-    """Return the members for quotas. A store without quotas has none, because earlier replicas would warn of them."""
+def _build_prefix_members(access: AccessSpec) -> JsonObject:
+    """Return the members about prefixes. Unused members are left out, because earlier replicas would warn of them."""
     quotas = [_cap_numbers(quota.to_json()) for quota in access.quotas]
-    members = {"quotas": quotas, "defaultQuotaBytes": access.default_quota_bytes}
+    starts = [_cap_numbers(start.to_json()) for start in access.history_starts]
+    members = {"quotas": quotas, "historyStarts": starts, "defaultQuotaBytes": access.default_quota_bytes}
     return _cap_numbers({name: value for name, value in members.items() if value})
 
 

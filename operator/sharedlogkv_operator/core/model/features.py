@@ -13,6 +13,7 @@ def list_unsupported_fields(spec: Spec, features_by_replica: Collection[Containe
         ("spec.startFrom", "startFrom", spec.start_from is StartSource.PEER),  # every release can start from the log
         ("spec.etcd.userManagement", "userManagement", spec.etcd.user_management),
         ("spec.etcd.maxTxnOps", "maxTxnOps", spec.etcd.max_txn_ops),
+        ("spec.access.historyStarts", "historyStarts", access.history_starts),
         ("spec.access.quotas", "quotas", access.quotas),
         ("spec.access.defaultQuotaBytes", "quotas", access.default_quota_bytes),
         ("spec.access.limits.writeBytesPerSecond", "writeLimit", access.limits.get("writeBytesPerSecond")),

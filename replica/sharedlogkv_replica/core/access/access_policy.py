@@ -52,6 +52,11 @@ class _Quota(msgspec.Struct, rename="camel"):
     max_bytes: Annotated[int, msgspec.Meta(ge=1, lt=1 << 53)]
 
 
+class _HistoryStart(msgspec.Struct):
+    prefix: str
+    revision: _Limit
+
+
 class _Rule(msgspec.Struct):
     prefix: str
     actions: tuple[str, ...]
@@ -95,6 +100,8 @@ class _AccessFile(msgspec.Struct, rename="camel"):
             The admin port has a fixed limit of connections.
         quotas: Size limits of prefixes.
         default_quota_bytes: Quota of each other range that a role from etcd's API may write, unless it has all keys.
+        history_starts: Each has a `prefix`, and the `revision` before which only readers of all keys see its past
+            (docs/access.md#remove-a-tenant).
         cors_origins: Origins of the pages that may send requests from a browser.
         service_account_issuer: The `issuer` (`iss`) of service-account tokens, and its public RSA or ECDSA `keys` as
             JWKs. Tokens need an expiry, with 10 seconds allowed for clock differences. The replica does not ask the API
@@ -107,6 +114,7 @@ class _AccessFile(msgspec.Struct, rename="camel"):
     limits: _Limits = _Limits()
     quotas: tuple[_Quota, ...] = ()
     default_quota_bytes: _Limit = 0
+    history_starts: tuple[_HistoryStart, ...] = ()
     cors_origins: tuple[_Name, ...] = ()
     service_account_issuer: _Issuer | None = None
 
@@ -145,6 +153,7 @@ class AccessPolicy:
         default_limits: the file's own `limits`, for users that the file does not name.
         quotas: the most bytes that the keys with a prefix may use, by the prefix.
         default_quota_bytes: the quota of each range that a role from etcd's API may write. 0 means none.
+        history_starts: the revision at which the history of a prefix starts for tenants, by the prefix.
         cors_origins: origins of the pages that may send requests from a browser.
         ignored: a message for each part of the file that has no effect.
     """
@@ -160,6 +169,7 @@ class AccessPolicy:
     default_limits: CallerLimits = NO_LIMITS
     quotas: Mapping[bytes, int] = field(default_factory=dict)
     default_quota_bytes: int = 0
+    history_starts: Mapping[bytes, int] = field(default_factory=dict)
     cors_origins: frozenset[bytes] = frozenset()
     ignored: tuple[str, ...] = ()
 
@@ -237,6 +247,7 @@ def parse_access_policy(content: bytes) -> AccessPolicy:
         default_limits=limits[ANONYMOUS.name],
         quotas=_parse_quotas(file.quotas),
         default_quota_bytes=file.default_quota_bytes,
+        history_starts=dict(sorted((each.prefix.encode(), each.revision) for each in file.history_starts)),
         cors_origins=frozenset(origins),
         ignored=tuple(ignored),
     )

@@ -9,6 +9,7 @@ even the remains of compaction are of use: they include the last change of each 
 | a gap in the offsets, with a leader | the next batch, because only its header tells a revision |
 | a take-over or a restore, whose earlier records are a copy | its batch |
 | a skip over lost revisions | its batch |
+| changes that `historyStarts` hides | the highest start in the ranges |
 
 A gap after the last wanted change does not count. Foreign records have no revision, so only their rewrite is a change.
 """
@@ -32,6 +33,7 @@ from sharedlogkv_replica.core.keys import is_own_record, is_user_key
 from sharedlogkv_replica.core.past.past_scan import Change, ScanTarget, find_rev, is_new_owner
 from sharedlogkv_replica.core.records import NO_ORIGIN, START, Batch, LogRecord, Position, Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, RevisionTracker, revision_of
+from sharedlogkv_replica.core.tenants.history_starts import NO_STARTS, HistoryStarts
 
 _KEYS_OF_LEADERS: Final = (BATCH_HEADER_KEY, CLAIM_KEY, NUMBERING_KEY)
 
@@ -43,6 +45,7 @@ class HoleCause(enum.Enum):
     RESTORE = "restore"
     TAKE_OVER = "take-over"
     LOST_RECORDS = "lost-records"
+    HIDDEN = "hidden"
 
 
 class Hole(NamedTuple):
@@ -62,19 +65,29 @@ class ChangeScan:
         after: the changes after this point are wanted; None for all.
         until: the changes up to this point are wanted; None for all.
         end: a position at the end of a batch. The scan ignores all later records.
+        starts: the changes up to these revisions are left out.
 
     Attributes:
         position: the next offset.
     """
 
     def __init__(
-        self, ranges: Sequence[KeyRange], *, after: ScanTarget | None, until: ScanTarget | None, end: Position
+        self,
+        ranges: Sequence[KeyRange],
+        *,
+        after: ScanTarget | None,
+        until: ScanTarget | None,
+        end: Position,
+        starts: HistoryStarts = NO_STARTS,
     ) -> None:
         self.position = START
         self._ranges = ranges
         self._after = after
         self._until = until
         self._end = end
+        self._starts = starts
+        self._hidden_through = Revision(max((starts.find_for_range(*each) for each in ranges), default=0))
+        self._hidden_ms = 0  # the time of that revision
         self._revisions = RevisionTracker()
         self._until_revision: Revision | None = None  # set once the scan has passed `until`
         self._hole: Hole | None = None
@@ -93,6 +106,9 @@ class ChangeScan:
         hole = self._hole
         if hole is not None and self._open_cause is not None:
             hole = hole._replace(revision=max(hole.revision, self.revision))
+        if self._hidden_through > (0 if hole is None else hole.revision):
+            time_ms = max(self._hidden_ms, 0 if hole is None else hole.time_ms)
+            hole = Hole(self._hidden_through, time_ms, HoleCause.HIDDEN)
         return hole if hole is not None and _is_after(self._after, hole.revision, hole.time_ms) else None
 
     def add(self, batch: Batch) -> list[Change]:
@@ -119,6 +135,8 @@ class ChangeScan:
             revision = revision_of(rev)
             if origin.user or revision != self._transaction[0]:  # the last records of a transaction may lack the user
                 self._transaction = revision, origin
+            if revision <= self._hidden_through:  # of any key, so that the hole does not tell whether a key existed
+                self._hidden_ms = max(self._hidden_ms, self._transaction[1].time_ms)
             if self._is_wanted(key, revision, self._transaction[1].time_ms):
                 changes.append(Change(key, rev, value, self._transaction[1]))
         if (position := min(batch.position, self._end)) > self.position:
@@ -132,6 +150,7 @@ class ChangeScan:
     def _is_wanted(self, key: bytes, revision: Revision, time_ms: int) -> bool:
         return (
             any(start <= key and (end is None or key < end) for start, end in self._ranges)
+            and (revision > self._hidden_through or revision > self._starts.find_for_key(key))
             and _is_after(self._after, revision, time_ms)
             and (self._until is None or not _is_after(self._until, revision, time_ms))
         )

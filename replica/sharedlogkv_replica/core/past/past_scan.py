@@ -116,6 +116,7 @@ class PastScan:
         key_range: the keys whose changes are wanted.
         end: a position at the end of a batch. The scan ignores all later records.
         creates_key: returns True if the change with this revision is known to have replaced no value.
+        admit: gets each wanted change, and returns False to leave it out.
 
     Attributes:
         position: the next offset.
@@ -123,11 +124,18 @@ class PastScan:
     """
 
     def __init__(
-        self, target: ScanTarget, key_range: KeyRange, *, end: Position, creates_key: Callable[[Revision], bool]
+        self,
+        target: ScanTarget,
+        key_range: KeyRange,
+        *,
+        end: Position,
+        creates_key: Callable[[Revision], bool],
+        admit: Callable[[Change], bool] = lambda _: True,
     ) -> None:
         self.position = START
         self.newest_ms = 0
         self._creates_key = creates_key
+        self._admit = admit
         self._predecessors = Predecessors()
         self._expiries = Expiries()
         self._target = target
@@ -236,7 +244,7 @@ class PastScan:
         is_numbered = is_numbered and not (self._is_rewrite and self.position <= self._batch_end)
         predecessor = self._predecessors.add(key, rev, deletes=value is None, is_numbered=is_numbered)
         self._check_predecessor(predecessor)
-        if self._point is None:
+        if self._point is None and self._admit(change):
             step.changes.append(change)
             if lease_id := lease_of(rev):
                 step.expiries.extend(self._expiries.add_key(lease_id))
