@@ -9,7 +9,7 @@ from datetime import datetime
 
 from sharedlogkv_operator.clients.cache import parse_metadata
 from sharedlogkv_operator.clients.kube import KubeClient
-from sharedlogkv_operator.core.backup.backups import follow_store, update_backup_status
+from sharedlogkv_operator.core.backup.backups import NO_RECIPIENTS, follow_store, lacks_recipients, update_backup_status
 from sharedlogkv_operator.core.backup.job_manifests import BACKUP, build_job_selector_text, has_template, is_loss_job
 from sharedlogkv_operator.core.backup.jobs import GRACE, JobView, is_dependent
 from sharedlogkv_operator.core.children.adoption import is_owned
@@ -32,6 +32,8 @@ async def observe_backups(
     identity, spec = resource.identity, resource.spec
     if spec.backup is None:
         return replace(outcome, backups=BackupStatus()), []
+    if lacks_recipients(resource):
+        outcome = replace(outcome, backup_problem=NO_RECIPIENTS)
     binding = outcome.binding or resource.binding
     status = follow_store(parse_backup_status(resource.status), binding, outcome.restore, now=now)
     try:

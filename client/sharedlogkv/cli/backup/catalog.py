@@ -27,7 +27,7 @@ UNKNOWN_STORE: Final = "unknown"
 _SHOWN_CHOICES: Final = 5
 _NAME: Final = re.compile(
     r"(?P<time>[0-9]{8}T[0-9]{6}Z)-(?P<revision>[0-9]+)(?:-(?P<store>[0-9a-f.]+))?(?:-[0-9a-f]{8})?"
-    r"(?:-eventual)?\.slkv\.gz"
+    r"(?:-eventual)?\.slkv\.(?:gz|age)"
 )
 
 
@@ -58,7 +58,7 @@ def build_name(header: Header) -> str:
 
     Earlier releases take a name with `-eventual` for a renamed backup. So their retention ignores it too.
     """
-    ending = ".slkv.gz" if header.eventual is None else "-eventual.slkv.gz"
+    ending = ("" if header.eventual is None else "-eventual") + (".slkv.age" if header.is_encrypted else ".slkv.gz")
     parts = [_compact(header.time), str(header.revision)]
     return "-".join(parts if header.store == NO_STORE else [*parts, header.store, header.id[:8]]) + ending
 

@@ -30,13 +30,25 @@ def clean_up(folder: Folder | None, summary: Summary, arguments: Namespace, *, p
     if folder is None:
         return replace(summary, warnings=["deleted nothing: the folder may not be listed"] if has_retention else [])
     new = Backup(summary.location.removeprefix(folder.location.text), summary.header)
-    warnings, deleted = _check_folder(folder, new), 0
+    warnings, deleted = _check_folder(folder, new), list[Backup]()
     if has_retention and (doubt := _find_doubt(summary, arguments, problem)):
         warnings.insert(0, f"deleted nothing: {doubt}")
     elif has_retention:
         deleted, notes = _delete_expired(folder, new, arguments)
         warnings += notes
-    return replace(summary, deleted=deleted, warnings=warnings)
+    warnings += _check_encryption(folder, new, deleted)
+    return replace(summary, deleted=len(deleted), warnings=warnings)
+
+
+def _check_encryption(folder: Folder, new: Backup, deleted: list[Backup]) -> list[str]:
+    """Warn of plain backups beside encrypted ones. A store gets a new id with its encrypted topic, so names count."""
+    namesakes = [each for each in folder.backups if each.header.store_name == new.header.store_name]
+    others = {each.name for each in namesakes if each.header.is_encrypted != new.header.is_encrypted}
+    if others and not new.header.is_encrypted:
+        return ["this backup is not encrypted, unlike earlier ones in the folder"]
+    if plain := others - {each.name for each in deleted}:
+        return [f"the folder still has {format_count(len(plain), 'plain backup')}, such as {min(plain)}"]
+    return []
 
 
 def _check_folder(folder: Folder, new: Backup) -> list[str]:
@@ -69,22 +81,23 @@ def _find_doubt(summary: Summary, arguments: Namespace, problem: str) -> str:
     return ""
 
 
-def _delete_expired(folder: Folder, new: Backup, arguments: Namespace) -> tuple[int, list[str]]:
-    """Return the number of deleted backups, and the warnings."""
+def _delete_expired(folder: Folder, new: Backup, arguments: Namespace) -> tuple[list[Backup], list[str]]:
+    """Return the deleted backups, and the warnings."""
     storage, keep_seconds = folder.location.storage, arguments.keep_for and arguments.keep_for.seconds
     if keep_seconds is not None:
         with contextlib.suppress(CommandFailed, StopIteration):  # then the other two clocks decide
             stored = next(each for each in storage.list_files(folder.location.text) if each.name == new.name)
             new = replace(new, modified=stored.modified)
     expired, warnings = select_expired(folder.backups, new, keep_count=arguments.keep_count, keep_seconds=keep_seconds)
-    refusals = []
+    deleted, refusals = [], []
     for backup in expired:
         try:
             storage.delete(folder.location.text + backup.name)
         except CommandFailed as error:
             refusals.append(error)
         else:
+            deleted.append(backup)
             streams.note(f"deleted the expired backup {backup.name}")
     if refusals:
         warnings.append(f"kept {format_count(len(refusals), 'expired backup')}: {refusals[0]}")
-    return len(expired) - len(refusals), warnings
+    return deleted, warnings

@@ -7,19 +7,25 @@
 | then any number | `leases`, a page of `GET /v1/backup/leases` |
 | then any number | `items` and perhaps `origins`, a page of `GET /v1/backup/keys` |
 | last | `totals`, and `sha256` of all earlier lines |
+
+An encrypted backup has a plain copy of the first line with version 3, and then that gzip stream in the format of age.
 """
 
+import contextlib
 import gzip
 import hashlib
 import io
 import json
 import zlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import IO, Any, Final
+from dataclasses import replace
+from typing import IO, Any, Final, Self
 
-from sharedlogkv.cli.backup.header import ACCOUNTS_VERSION, FIRST_VERSION, FORMAT, Header
-from sharedlogkv.cli.errors import CommandFailed
+from sharedlogkv.cli.backup.age_keys import NoIdentity, derive_recipient
+from sharedlogkv.cli.backup.age_stream import AgeStream, BadAgeStream, OtherRecipient, open_decrypted, start_encryption
+from sharedlogkv.cli.backup.header import ACCOUNTS_VERSION, ENCRYPTED_VERSION, FIRST_VERSION, FORMAT, Header
+from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.migration import snapshot_file
 from sharedlogkv.cli.origins import Page, join_origins, split_origins
 from sharedlogkv.client.model import Json
@@ -51,17 +57,20 @@ class BackupWriter:
 
     Attributes:
         totals: the number of entries so far, by the kind of their pages.
-        size_bytes: the compressed size so far.
+        size_bytes: the size of the file so far.
     """
 
-    def __init__(self, write: Callable[[bytes], object], header: Header) -> None:
+    def __init__(self, write: Callable[[bytes], object], header: Header, encryption: AgeStream | None = None) -> None:
         self.totals = dict.fromkeys(header.page_kinds, 0)
         self.size_bytes = 0
         self._write = write
+        self._encryption = encryption
+        if encryption is not None:
+            self._emit(_encode_header(header, is_encrypted=True))
         self._compressor = zlib.compressobj(_COMPRESSION_LEVEL, wbits=_GZIP_WINDOW_BITS)
         self._digest = hashlib.sha256()
         self._thread = ThreadPoolExecutor(1)  # it ends with this object
-        self._compressed = self._thread.submit(self._compress, encode_json(header.build_json()) + b"\n")
+        self._compressed = self._thread.submit(self._compress, _encode_header(header, is_encrypted=False))
 
     def add_page(self, kind: str, page: list[Json]) -> None:
         """Add a page of one of `Header.page_kinds`."""
@@ -82,6 +91,8 @@ class BackupWriter:
         self._pass_on(self._compressed.result())
         line = encode_json({"totals": self.totals, "sha256": self._digest.hexdigest()}) + b"\n"
         self._pass_on(self._compress(line) + self._compressor.flush())
+        if self._encryption is not None:
+            self._emit(self._encryption.finish())
 
     def _add_line(self, line: bytes) -> None:
         previous, self._compressed = self._compressed, self._thread.submit(self._compress, line)
@@ -92,8 +103,22 @@ class BackupWriter:
         return self._compressor.compress(line)
 
     def _pass_on(self, data: bytes) -> None:
+        self._emit(data if self._encryption is None else self._encryption.update(data))
+
+    def _emit(self, data: bytes) -> None:
         self.size_bytes += len(data)
         self._write(data)
+
+
+@contextlib.contextmanager
+def open_writer(write: Callable[[bytes], object], header: Header, recipients: Sequence[str]) -> Iterator[BackupWriter]:
+    """Yield a writer that encrypts to `recipients`, if there are any."""
+    with start_encryption(recipients) if recipients else contextlib.nullcontext() as encryption:
+        yield BackupWriter(write, header, encryption)
+
+
+def _encode_header(header: Header, *, is_encrypted: bool) -> bytes:
+    return encode_json(replace(header, is_encrypted=is_encrypted).build_json()) + b"\n"
 
 
 def _cut_line(page: Page) -> bytes:
@@ -118,7 +143,7 @@ def encode_json(document: object) -> bytes:
 
 
 class BackupReader:
-    """Reads a backup from the beginning of `file`, also an unpacked one.
+    """Reads a backup from the beginning of `file`, also an unpacked one. Encrypted pages need `decrypt`.
 
     All methods raise `NotABackup` if it is not a whole backup, and `CommandFailed` if this program can't read it.
 
@@ -138,13 +163,39 @@ class BackupReader:
             raise self._build_error("is empty or cut")
         file.seek(0)
         self._lines = gzip.GzipFile(fileobj=file, mode="rb") if magic == _GZIP_MAGIC else file
-        self.header = self._read_header()
+        self._first_line = self._read_first_line()
+        self.header = self._parse_header(self._first_line)
         self.totals = dict.fromkeys(self.header.page_kinds, 0)
 
     @property
     def checksum(self) -> str:
         """A digest of all lines so far."""
         return self._digest.hexdigest()
+
+    @contextlib.contextmanager
+    def decrypt(self, identities: Sequence[str]) -> Iterator[Self]:
+        """Let the block read the pages, and check the plain first line. A plain backup needs no `identities`.
+
+        Raises:
+            NoIdentity: none of these private keys opens the backup.
+        """
+        if not self.header.is_encrypted:
+            yield self
+            return
+        if not identities:
+            advice = "name the file with its private key in --identity"
+            raise NoIdentity(f"{self._name} is encrypted; {advice}", ExitStatus.USAGE)
+        with open_decrypted(self._lines.read, identities) as plain:
+            self._lines, self._digest = gzip.GzipFile(fileobj=plain, mode="rb"), hashlib.sha256()
+            try:
+                original = self._read_first_line()
+            except OtherRecipient:
+                problem = f"{self._name} is not encrypted to {' or '.join(map(derive_recipient, identities))}"
+                advice = "name the private key of one of its recipients in --identity"
+                raise NoIdentity(f"{problem}; {advice}", ExitStatus.ACCESS_DENIED) from None
+            if {**original, "version": ENCRYPTED_VERSION} != self._first_line:
+                raise self._build_error("is damaged: its first line differs from the encrypted copy")
+            yield self
 
     def read_pages(self, *, with_origins: bool = True) -> Iterator[tuple[str, list[Json]]]:
         """Yield each page with its kind. The pages are valid only if the iteration ends without an error."""
@@ -164,14 +215,17 @@ class BackupReader:
         if self._read_line(1) or (document["sha256"], document.get("totals")) != (checksum, self.totals):
             raise self._build_error("is damaged: its checksum is wrong")
 
-    def _read_header(self) -> Header:
+    def _read_first_line(self) -> dict[str, Any]:
         line = self._read_line(_HEADER_LIMIT_BYTES)
         if FORMAT.encode() not in line or not line.startswith(b"{"):
             raise ForeignFile(f"{self._name} is not a backup of SharedLogKV; {_advise(line)}")
         document = self._parse(line)
-        if document.get("version") not in (FIRST_VERSION, ACCOUNTS_VERSION):
-            found = f"has the format version {document.get('version')}, and this release reads up to {ACCOUNTS_VERSION}"
+        if (version := document.get("version")) not in (FIRST_VERSION, ACCOUNTS_VERSION, ENCRYPTED_VERSION):
+            found = f"has the format version {version}, and this release reads up to {ENCRYPTED_VERSION}"
             raise CommandFailed(f"{self._name} {found}; use a later release")
+        return document
+
+    def _parse_header(self, document: Json) -> Header:
         try:
             return Header.parse(document)
         except (KeyError, OverflowError, TypeError, ValueError):
@@ -182,6 +236,8 @@ class BackupReader:
             line = self._lines.readline(limit_bytes)
         except EOFError:
             raise self._build_error("is cut") from None
+        except BadAgeStream:
+            raise self._build_error("is cut or damaged: it fails the check of its encryption") from None
         except (gzip.BadGzipFile, zlib.error) as error:
             raise self._build_error(f"is damaged: {error}") from None
         self._digest.update(line)
@@ -227,5 +283,5 @@ def parse_first_items(head: bytes) -> list[Json]:
 
     It raises the errors of `BackupReader`.
     """
-    pages = BackupReader(io.BytesIO(head), "the backup").read_pages(with_origins=False)
-    return next((page for kind, page in pages if kind == "items"), [])
+    with BackupReader(io.BytesIO(head), "the backup").decrypt(()) as reader:
+        return next((page for kind, page in reader.read_pages(with_origins=False) if kind == "items"), [])

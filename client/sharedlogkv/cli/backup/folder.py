@@ -110,7 +110,7 @@ def read_folder_if_allowed(location: Location) -> Folder | None:
 
 def _may_be_backup(name: str) -> bool:
     """Return False for unfinished backups, which are hidden, and for the files of other programs."""
-    return not name.startswith(".") and (".slkv" in name or name.endswith(".gz"))
+    return not name.startswith(".") and (".slkv" in name or name.endswith((".gz", ".age")))
 
 
 def _read_header(folder: Location, name: str) -> Header | CommandFailed | None:

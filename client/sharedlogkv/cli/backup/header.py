@@ -10,6 +10,8 @@ FORMAT: Final = "sharedlogkv-backup"
 FIRST_VERSION: Final = 1
 ACCOUNTS_VERSION: Final = 2
 """The version for a store with users or roles from etcd's API. Earlier releases refuse it, and so lose none of them."""
+ENCRYPTED_VERSION: Final = 3
+"""The first line stays plain in this version. So it must never have a key, a user's name, or a hash of the content."""
 NO_STORE: Final = ""
 """The store of a backup that names none, as those of version 0.2."""
 
@@ -104,6 +106,7 @@ class Header:
         adopted_revision: the folder's backups without a store, up to this revision, are of this store too.
         accounts: None if the store had no users and roles from etcd's API.
         eventual: None unless the backup was taken with `--consistency eventual`.
+        is_encrypted: True if the rest of the file needs a private key.
     """
 
     revision: int
@@ -119,10 +122,13 @@ class Header:
     adopted_revision: int = 0
     accounts: AccountSummary | None = None
     eventual: EventualSource | None = None
+    is_encrypted: bool = False
 
     @classmethod
     def parse(cls, document: Json) -> Self:
         """Parse the first line. Raises `KeyError`, `OverflowError`, `TypeError` or `ValueError` if it is damaged."""
+        is_encrypted = document["version"] == ENCRYPTED_VERSION
+        has_accounts = "accounts" in document if is_encrypted else document["version"] == ACCOUNTS_VERSION
         return cls(
             revision=int(document["revision"]),
             time=str(document["time"]),
@@ -135,8 +141,9 @@ class Header:
             restored_from=Origin.parse(document.get("restoredFrom")),
             taken_over_from=str(document.get("takenOverFrom", "")),
             adopted_revision=int(document.get("adoptedRevision", 0)),
-            accounts=AccountSummary.parse(document["accounts"]) if document["version"] == ACCOUNTS_VERSION else None,
+            accounts=AccountSummary.parse(document["accounts"]) if has_accounts else None,
             eventual=EventualSource.parse(document),
+            is_encrypted=is_encrypted,
         )
 
     def build_json(self) -> dict[str, Any]:
@@ -153,13 +160,18 @@ class Header:
             "adoptedRevision": self.adopted_revision,
             "accounts": self.accounts and self.accounts.build_json(),
         }
-        version = FIRST_VERSION if self.accounts is None else ACCOUNTS_VERSION
+        plain_version = FIRST_VERSION if self.accounts is None else ACCOUNTS_VERSION
+        version = ENCRYPTED_VERSION if self.is_encrypted else plain_version
         given = {name: value for name, value in optional.items() if value}
         return {"format": FORMAT, "version": version, **required, **given, **self.build_consistency_json()}
 
     def build_consistency_json(self) -> Json:
         """Return the members that say how the backup was taken. A usual backup has none."""
         return {} if self.eventual is None else self.eventual.build_json()
+
+    def build_encryption_json(self) -> Json:
+        """Return the member that marks an encrypted backup in a list or a result."""
+        return {"encrypted": True} if self.is_encrypted else {}
 
     @property
     def is_complete(self) -> bool:

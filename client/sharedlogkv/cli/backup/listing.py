@@ -52,4 +52,5 @@ def _build_json(store: str, backup: Backup, folder: str) -> dict[str, Any]:
         "sizeBytes": backup.size_bytes,
         "restoredFrom": header.restored_from and header.restored_from._asdict(),
         **header.build_consistency_json(),
+        **header.build_encryption_json(),
     }

@@ -55,7 +55,7 @@ def parse_location(text: str, *, timeout_seconds: float, expects_folder: bool = 
     except ModuleNotFoundError as error:
         raise CommandFailed("s3:// needs boto3; install it with `pip install boto3`") from error
     storage, text = S3Storage(timeout_seconds=timeout_seconds), f"s3://{url['bucket']}{url['key'] or '/'}"
-    if text.endswith(("/", ".gz")):
+    if text.endswith(("/", ".gz", ".slkv.age")):
         return Location(storage, text)
     return Location(storage, f"{text}/" if _is_folder(storage, text, expects_folder=expects_folder) else text)
 

@@ -12,10 +12,11 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple, Self, TypeAlias
 
+from sharedlogkv.cli.backup.header import ENCRYPTED_VERSION
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.client import Refused, StoreError, Unavailable
-from sharedlogkv.client.messages import Request
+from sharedlogkv.client.messages import Answer, Request
 from sharedlogkv.client.model import Json, parse_token
 from sharedlogkv.client.retries import ATTEMPTS_PER_TIMEOUT
 from sharedlogkv.client.transport import Transport
@@ -79,15 +80,22 @@ def list_connections(transport: Transport) -> list[Connect]:
     return [connect for connect in urls for _ in range(CONNECTIONS_PER_URL)]
 
 
+async def ask_summary(transport: Transport, *, consistency: str | None, accounts: str) -> Answer:
+    """Send `GET /v1/backup`. Replicas of earlier releases refuse `format`, and the earliest ones `accounts` too."""
+    query: dict[str, str | int | None] = {"consistency": consistency, "accounts": accounts, "format": ENCRYPTED_VERSION}
+    for newest in ("format", "accounts"):
+        try:
+            return await transport.call(Request("GET", "/v1/backup", query))
+        except Refused as error:
+            if error.code != "bad-request":
+                raise
+        del query[newest]
+    return await transport.call(Request("GET", "/v1/backup", query))
+
+
 async def read_summary(transport: Transport, *, accounts: str) -> tuple[Json, MapState]:
     """Return the answer of `GET /v1/backup` from a replica's memory."""
-    query = {"consistency": "eventual"}
-    try:
-        answer = await transport.call(Request("GET", "/v1/backup", {**query, "accounts": accounts}))
-    except Refused as error:
-        if error.code != "bad-request":
-            raise
-        answer = await transport.call(Request("GET", "/v1/backup", query))  # an earlier release, without accounts
+    answer = await ask_summary(transport, consistency="eventual", accounts=accounts)
     return answer.json(), MapState.parse(answer.json(), answer.headers["SLKV-Token"])
 
 

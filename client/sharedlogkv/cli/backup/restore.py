@@ -14,6 +14,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import IO, Final, NamedTuple
 
+from sharedlogkv.cli.backup.age_keys import NO_KEYS, AgeKeys, read_age_keys
 from sharedlogkv.cli.backup.file_format import BackupReader, NotABackup, encode_json
 from sharedlogkv.cli.backup.folder import read_folder
 from sharedlogkv.cli.backup.header import Header
@@ -59,23 +60,24 @@ class _Verified(NamedTuple):
 
 def verify_backup(arguments: Namespace) -> None:
     """Run `slkv backup --verify` and `slkv restore --verify`."""
-    source = _parse_source(arguments)
+    keys, source = read_age_keys(arguments), _parse_source(arguments)
     location = (
         read_folder(source).choose(store=arguments.of_store, before=arguments.before)
         if source.is_folder
         else source.text
     )
-    verify_file(Location(source.storage, location)).show("verified", arguments)
+    verify_file(Location(source.storage, location), keys=keys).show("verified", arguments)
 
 
-def verify_file(backup: Location) -> Summary:
+def verify_file(backup: Location, *, keys: AgeKeys = NO_KEYS) -> Summary:
     """Read one backup to its end. Raises `CommandFailed` if it is missing or damaged."""
     with backup.storage.open(backup.text) as file:
-        return _verify(file, backup.text).summary
+        return _verify(file, backup.text, keys).summary
 
 
 async def restore_backup(store: Store, arguments: Namespace) -> None:
     """Run `slkv restore`."""
+    keys = read_age_keys(arguments)
     source = None if arguments.cancel else _parse_source(arguments)
     target = await Target.ask(store.transport)
     if source is None:
@@ -91,17 +93,25 @@ async def restore_backup(store: Store, arguments: Namespace) -> None:
         location = folder.choose(store=arguments.of_store, target_name=target.name, before=arguments.before)
     backup = Location(source.storage, location)
     advice = "repeat the command, or use --cancel"
-    summary = await restore_file(store.transport, target, backup, with_users=not arguments.no_users, advice=advice)
+    summary = await restore_file(
+        store.transport, target, backup, with_users=not arguments.no_users, advice=advice, keys=keys
+    )
     summary.show("restored", arguments)
 
 
 async def restore_file(
-    transport: Transport, target: Target, backup: Location, *, with_users: bool = True, advice: str
+    transport: Transport,
+    target: Target,
+    backup: Location,
+    *,
+    with_users: bool = True,
+    advice: str,
+    keys: AgeKeys = NO_KEYS,
 ) -> Summary:
     """Verify one backup, and load it. `advice` says how to go on after an interruption."""
     location = backup.text
     with backup.storage.open(location) as file:
-        verified = _verify(file, location, item_limit_bytes=target.item_limit_bytes)
+        verified = _verify(file, location, keys, item_limit_bytes=target.item_limit_bytes)
         if not with_users and verified.summary.header.accounts is not None:
             verified = verified.leave_out_accounts()
         summary, checksum, has_root = verified
@@ -110,8 +120,11 @@ async def restore_file(
         if target.leases or (target.keys and target.restore_state == "Running"):
             streams.note(f"the restore replaces {target.describe_content()}")
         try:
-            with show_phase("restoring", summary.totals["items"]) as advance:
-                await run.load(_resize_pages(BackupReader(file, location)), advance)
+            with (
+                show_phase("restoring", summary.totals["items"]) as advance,
+                BackupReader(file, location).decrypt(keys.identities) as reader,
+            ):
+                await run.load(_resize_pages(reader), advance)
             await run.finish(summary.totals["items"])
         except _ClosedByLogin:
             raise
@@ -151,11 +164,11 @@ async def _start_empty(transport: Transport, target: Target, folder: str, argume
     show_result(document, f"the folder {folder} has no backup, so the store starts empty", arguments)
 
 
-def _verify(file: IO[bytes], location: str, *, item_limit_bytes: float = math.inf) -> _Verified:
+def _verify(file: IO[bytes], location: str, keys: AgeKeys, *, item_limit_bytes: float = math.inf) -> _Verified:
     """Read a whole backup."""
     has_root = False
     reader = BackupReader(file, "the input" if location == STANDARD_STREAM else location)
-    with show_phase("verifying", reader.header.expected_keys) as advance:
+    with reader.decrypt(keys.identities), show_phase("verifying", reader.header.expected_keys) as advance:
         line_start = reader.read_bytes
         for kind, page in reader.read_pages(with_origins=False):
             if kind == "items" and reader.read_bytes - line_start > item_limit_bytes:

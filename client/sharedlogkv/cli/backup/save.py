@@ -10,14 +10,15 @@ from datetime import UTC, datetime
 from typing import Final, NamedTuple
 
 from sharedlogkv.cli.backup.adoption import find_adopted_revision
+from sharedlogkv.cli.backup.age_keys import NO_KEYS, AgeKeys, read_age_keys
 from sharedlogkv.cli.backup.catalog import build_name, find_store_id
 from sharedlogkv.cli.backup.clean_up import clean_up
-from sharedlogkv.cli.backup.file_format import HEAD_BYTES, BackupWriter, NotABackup, parse_head
+from sharedlogkv.cli.backup.file_format import HEAD_BYTES, NotABackup, open_writer, parse_head
 from sharedlogkv.cli.backup.folder import Folder, read_folder_if_allowed
 from sharedlogkv.cli.backup.header import NO_STORE, AccountSummary, EventualSource, Header, Origin
 from sharedlogkv.cli.backup.locations import Location, parse_location
 from sharedlogkv.cli.backup.memory_state import MemoryState
-from sharedlogkv.cli.backup.replicas import Connect, list_connections, open_best_replica, read_summary
+from sharedlogkv.cli.backup.replicas import Connect, ask_summary, list_connections, open_best_replica, read_summary
 from sharedlogkv.cli.backup.summary import Summary, check_result_file
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.migration.target import MARKER_KEY
@@ -29,7 +30,7 @@ from sharedlogkv.cli.scope import ALL_KEYS
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.progress_bar import show_phase
 from sharedlogkv.cli.terminal.text import format_count, shorten
-from sharedlogkv.client import HistoryGone, Refused, Store, StoreError, Unavailable
+from sharedlogkv.client import HistoryGone, Store, StoreError, Unavailable
 from sharedlogkv.client.messages import Request, percent_encode
 from sharedlogkv.client.model import PAGE_ITEMS, Json
 from sharedlogkv.client.transport import Transport
@@ -54,20 +55,20 @@ async def save_backup(store: Store, arguments: Namespace) -> None:
     if arguments.consistency == "eventual":
         await save_best_replica(list_connections(store.transport), arguments)
         return
-    target = _parse_target(arguments)
+    keys, target = read_age_keys(arguments), _parse_target(arguments)
     # The folder comes first. So a backup in it that is above the present revision proves a loss.
     folder = read_folder_if_allowed(target) if target.is_folder else None
     transport = store.transport
-    present = await _ask_summary(transport, with_accounts=arguments.at is None)
+    present = await _ask_present(transport, with_accounts=arguments.at is None)
     present.require_reached(arguments.at)
     await _note_unfinished_copy(transport)
     accounts = present.document.get("accounts", {})
-    header = _build_header(present, now=datetime.now(UTC), is_past=arguments.at is not None)
+    header = _build_header(present, keys, now=datetime.now(UTC), is_past=arguments.at is not None)
     if folder is not None and header.store != NO_STORE:
         header = await _place_in_folder(transport, folder, header, is_latest=present.consistency is not None)
     async with _open_content(transport, present, arguments.at) as content:
         header = replace(header, revision=content.revision, expected_keys=content.keys)
-        summary = await _write(target, header, content, accounts, replaces=arguments.replace)
+        summary = await _write(target, header, content, accounts, keys, replaces=arguments.replace)
     if target.is_folder:
         summary = clean_up(folder, summary, arguments, problem=present.document.get("problem", ""))
     summary.show("saved", arguments, is_output_taken=target.is_standard_output)
@@ -75,29 +76,34 @@ async def save_backup(store: Store, arguments: Namespace) -> None:
 
 async def save_best_replica(connections: Sequence[Connect], arguments: Namespace) -> None:
     """Run `slkv backup --consistency eventual` with the replicas that these connections reach."""
-    target = _parse_target(arguments)
+    keys, target = read_age_keys(arguments), _parse_target(arguments)
     folder = read_folder_if_allowed(target) if target.is_folder else None
     async with open_best_replica(connections, timeout_seconds=arguments.timeout_seconds) as transport:
-        summary = await save_replica(transport, target, folder=folder, replaces=arguments.replace)
+        summary = await save_replica(transport, target, folder=folder, replaces=arguments.replace, keys=keys)
     if target.is_folder:
         summary = clean_up(folder, summary, arguments, problem="")
     summary.show("saved", arguments, is_output_taken=target.is_standard_output)
 
 
 async def save_replica(
-    transport: Transport, target: Location, *, folder: Folder | None = None, replaces: bool = False
+    transport: Transport,
+    target: Location,
+    *,
+    folder: Folder | None = None,
+    replaces: bool = False,
+    keys: AgeKeys = NO_KEYS,
 ) -> Summary:
     """Save the memory of the replica to which `transport` is pinned. Nothing comes from the log."""
     document, state = await read_summary(transport, accounts="all")
     await _note_unfinished_copy(transport)
     name = shorten(document.get("replica", ""), _NAME_CHARACTERS)
-    header = _build_header(Present(document, "eventual"), now=datetime.now(UTC), is_past=False)
+    header = _build_header(Present(document, "eventual"), keys, now=datetime.now(UTC), is_past=False)
     header = replace(header, eventual=EventualSource(name, state.is_complete, document.get("problem", "")))
     if folder is not None and header.store != NO_STORE:
         header = replace(header, store=find_store_id(folder.backups, header.store, None))
     memory = MemoryState(transport, document)
     content = _Content(memory.revision, header.expected_keys, memory.read_keys(), memory.read_leases())
-    return await _write(target, header, content, document.get("accounts", {}), replaces=replaces)
+    return await _write(target, header, content, document.get("accounts", {}), keys, replaces=replaces)
 
 
 @contextlib.asynccontextmanager
@@ -158,19 +164,16 @@ def _parse_target(arguments: Namespace) -> Location:
     return target
 
 
-async def _ask_summary(transport: Transport, *, with_accounts: bool) -> Present:
+async def _ask_present(transport: Transport, *, with_accounts: bool) -> Present:
+    accounts = "all" if with_accounts else "count"
     try:
-        return await Present.ask(transport, "/v1/backup", {"accounts": "all" if with_accounts else "count"})
-    except Refused as error:
-        if error.code != "bad-request":
-            raise
+        return await Present.read(lambda level: ask_summary(transport, consistency=level, accounts=accounts))
     except Unavailable as error:
         if error.code not in _OUTAGE_CODES:
             raise
         cause = _READ_ADVICE.sub("", str(error))
         option = "add --consistency eventual" if with_accounts else "replace --at by --consistency eventual"
         raise Unavailable(f"{cause}; to save a replica's memory without Kafka, {option}", error.problem) from error
-    return await Present.ask(transport, "/v1/backup", {})  # a replica of an earlier release, which has no accounts
 
 
 def _summarize_accounts(document: Json | None, *, is_past: bool) -> AccountSummary | None:
@@ -180,8 +183,12 @@ def _summarize_accounts(document: Json | None, *, is_past: bool) -> AccountSumma
     return AccountSummary.parse(document)._replace(missing_because="" if "users" in document else reason)
 
 
-def _build_header(present: Present, *, now: datetime, is_past: bool) -> Header:
-    header = Header(present.revision, format_moment(now), present.document["keys"])
+def _build_header(present: Present, keys: AgeKeys, *, now: datetime, is_past: bool) -> Header:
+    """Return the first line. Raises `CommandFailed` if an encrypted store would get a plain backup unasked."""
+    if present.document.get("encrypted") and not (keys.recipients or keys.allows_plain):
+        advice = "add --recipient with a public key from `age-keygen`, or --plaintext"
+        raise CommandFailed(f"the store is encrypted, and this backup would be plain; {advice}", ExitStatus.USAGE)
+    header = Header(present.revision, format_moment(now), present.document["keys"], is_encrypted=bool(keys.recipients))
     store = present.document.get("store")
     if store is None:  # the replica is of version 0.2
         return header
@@ -205,13 +212,20 @@ async def _place_in_folder(transport: Transport, folder: Folder, header: Header,
     return replace(header, store=store_id, sequence=sequence, adopted_revision=adopted)
 
 
-async def _write(target: Location, header: Header, content: _Content, accounts: Json, *, replaces: bool) -> Summary:
+async def _write(
+    target: Location, header: Header, content: _Content, accounts: Json, keys: AgeKeys, *, replaces: bool
+) -> Summary:
     location = target.text + build_name(header) if target.is_folder else target.text
     replaced = None if target.is_folder else _find_replaced(target)
     if replaced is not None and not replaces and (doubt := _doubt_replacement(replaced, header)):
         raise CommandFailed(f"{location} {doubt}; name another file, or add --replace", ExitStatus.CONDITION_FAILED)
-    with target.storage.create(location) as write, show_phase("saving", header.expected_keys) as advance:
-        writer = BackupWriter(write, header)
+    if location.endswith(".age") and not header.is_encrypted:
+        streams.note(f"warning: in spite of its name, {location} will not be encrypted; that needs --recipient")
+    with (
+        target.storage.create(location) as write,
+        open_writer(write, header, keys.recipients) as writer,
+        show_phase("saving", header.expected_keys) as advance,
+    ):
         for kind in ("roles", "users"):
             for first in range(0, len(accounts.get(kind, ())), PAGE_ITEMS):
                 writer.add_page(kind, accounts[kind][first : first + PAGE_ITEMS])
@@ -252,6 +266,8 @@ def _doubt_replacement(old: Header, new: Header) -> str:
         return f"has {format_count(old.expected_keys, 'key')}, and the new backup would have {new.expected_keys:,}"
     if old.store not in (NO_STORE, new.store):
         return f"is a backup of {old.describe_store()}, and this is {new.describe_store()}"
+    if old.is_encrypted and not new.is_encrypted:
+        return "is encrypted, and without --recipient the new backup would be plain"
     if old.has_accounts and new.accounts is not None and not new.has_accounts:
         return f"has users and roles, and the new backup would lack them: {new.accounts.missing_because}"
     return ""

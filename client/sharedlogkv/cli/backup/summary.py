@@ -43,7 +43,7 @@ class Summary:
         header, keys, leases = self.header, self.totals["items"], self.totals["leases"]
         document: dict[str, Any] = {"location": self.location, "revision": header.revision, "time": header.time}
         document |= {"keys": keys, "leases": leases, "sizeBytes": self.size_bytes, "store": header.store or None}
-        document |= header.build_consistency_json()
+        document |= header.build_consistency_json() | header.build_encryption_json()
         warnings = [*self._warn_of_missing_accounts(), *self.warnings]
         if header.eventual is not None and header.is_complete:
             streams.note(header.eventual.describe())
@@ -56,7 +56,8 @@ class Summary:
             users, roles = self.totals["users"], self.totals["roles"]
             document |= {"users": users, "roles": roles}
             content += f", {format_count(users, 'user')} and {format_count(roles, 'role')}"
-        line = f"{verb} {content}: {self.location} ({format_size(self.size_bytes)}, {header.time})"
+        size = format_size(self.size_bytes) + (", encrypted" if header.is_encrypted else "")
+        line = f"{verb} {content}: {self.location} ({size}, {header.time})"
         for warning in warnings:
             streams.note(warning)
         show_result(document, line, arguments, is_output_taken=is_output_taken)

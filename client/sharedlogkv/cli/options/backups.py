@@ -6,13 +6,22 @@ from functools import partial
 from typing import Any, Final
 
 from sharedlogkv.cli import argument_types as types
+from sharedlogkv.cli.options.age import add_identities, add_recipients
 from sharedlogkv.cli.options.command import Command, Parser, UsageError
 from sharedlogkv.cli.options.scopes import POINT, POINT_FORMS
 
 MIGRATION_COMMANDS: Final = ("import-etcd", "export-etcd")
 
 _LOCATIONS: Final = "a file, `-` for a pipe, s3://BUCKET/KEY, or a folder that ends with /"
+_ENCRYPTION_OPTIONS: Final = {
+    "--recipient": "recipients",
+    "--recipients-file": "recipients_files",
+    "--clone-key": "clone_key",
+    "--plaintext": "plaintext",
+}
 _LOCATION_OPTIONS: Final = {
+    **_ENCRYPTION_OPTIONS,
+    "--identity": "identity_files",
     "--at": "at",
     "--consistency": "consistency",
     "--keep": "keep_count",
@@ -37,6 +46,9 @@ def _add_backup(command: Parser) -> None:
     summary = "keep the backups of this time, such as 30d; with --keep, those that either option keeps"
     add("--keep-for", metavar="DURATION", type=types.parse_keep_for, help=summary)
     add("--replace", action="store_true", help="replace a backup that may have data which the new one lacks")
+    add_recipients(command)
+    summary = "for the operator's clones: encrypt to this identity, which is created if missing"
+    add("--clone-key", metavar="FILE", type=types.parse_location, help=summary)
     command.set_defaults(allow_empty=False)
     _add_backup_results(command)
 
@@ -54,6 +66,7 @@ def _add_restore(command: Parser) -> None:
 
 def _add_backup_results(command: Parser) -> None:
     command.add_argument("--verify", action="store_true", help="only check an existing backup; needs no store")
+    add_identities(command)
     summary = "in a folder, take a backup of the store with this id or name; `slkv backups` lists them"
     command.add_argument("--store", dest="of_store", metavar="ID|NAME", type=types.parse_location, help=summary)
     command.add_argument("--before", **POINT, help=f"in a folder, take the last backup before this: {POINT_FORMS}")
@@ -70,6 +83,11 @@ def _check_backup(arguments: argparse.Namespace, _words: Sequence[str]) -> None:
     chooses_backup = arguments.of_store is not None or arguments.before is not None
     if arguments.command == "backup" and chooses_backup and not arguments.verify:
         raise UsageError("--store and --before choose an existing backup; use them with `restore` or --verify")
+    if arguments.command == "backup" and arguments.identity_files and not arguments.verify:
+        raise UsageError("--identity decrypts an existing backup; add --verify, or encrypt with --recipient")
+    for option, name in _ENCRYPTION_OPTIONS.items():
+        if arguments.verify and getattr(arguments, name, None):
+            raise UsageError(f"{option} is for a new backup; --verify decrypts with --identity")
 
 
 def _add_folder(command: Parser) -> None:

@@ -4,6 +4,7 @@ import os
 from typing import Final
 
 from sharedlogkv.cli import argument_types as types
+from sharedlogkv.cli.options.age import add_identities
 from sharedlogkv.cli.options.command import Parser
 from sharedlogkv.cli.options.scopes import POINT, POINT_FORMS
 
@@ -19,6 +20,7 @@ def add_source(command: Parser) -> None:
         "as for `restore`; `-` is standard input"
     )
     add("source", metavar="SOURCE", type=types.parse_location, help=summary)
+    add_identities(command)
     add = command.add_argument_group("options of the source").add_argument
     add("--format", **types.one_of(*IMPORT_FORMATS), help="default: by the source's content and name")
     summary = "take the source's keys below this prefix, and put them below --prefix; '' takes all"

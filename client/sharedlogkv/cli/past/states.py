@@ -7,7 +7,7 @@ is asked first, because only a scan notices a clock that has passed it twice. Bu
 import asyncio
 import contextlib
 import time
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Final, Protocol, Self
@@ -57,14 +57,18 @@ class Present:
 
     @classmethod
     async def ask(cls, transport: Transport, path: str, query: Query) -> Self:
-        """Send a linearizable read, or a plain one if the store is read-only."""
+        """Send a GET as `read` does."""
+        return await cls.read(lambda level: _get(transport, path, {**query, "consistency": level}))
+
+    @classmethod
+    async def read(cls, send: Callable[[str | None], Awaitable[Answer]]) -> Self:
+        """Send a linearizable read, or a plain one if the store is read-only. `send` takes the consistency."""
         try:
-            answer = await _get(transport, path, {**query, "consistency": "linearizable"})
-            return cls(answer.json(), "linearizable")
+            return cls((await send("linearizable")).json(), "linearizable")
         except Refused as error:
             if error.code != "consistency-unavailable":
                 raise
-        return cls((await _get(transport, path, query)).json(), None)
+        return cls((await send(None)).json(), None)
 
     @property
     def revision(self) -> int:

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 import secrets
 from argparse import Namespace
 from collections.abc import Sequence
@@ -41,12 +42,19 @@ async def _check_cron_job(store: StoreResource) -> None:
     """Raise `CommandFailed` unless the store has a CronJob that can take a backup now."""
     if "backup" not in store.manifest["spec"]:
         raise CommandFailed(f"the store {store.name} has no spec.backup; set it, or name a TARGET for this backup")
+    if "encryption" in store.manifest.get("status", {}) and not store.manifest["spec"]["backup"].get("recipients"):
+        advice = "put a public key from `age-keygen` into spec.backup.recipients, or name a TARGET and --recipient"
+        raise CommandFailed(f"the store {store.name} is encrypted, and its backup would be plain; {advice}")
     selector = f"--selector=sharedlog.dev/store={store.name}"
     found = (await store.kubectl.get("cronjobs", selector, f"--field-selector=metadata.name={store.name}"))["items"]
     if not found or found[0]["spec"].get("suspend"):
         state = "is suspended or waits for a restore" if found else "has no CronJob yet"
         message = f"the store {store.name} {state}; `kubectl slkv status {store.name}` says what to do"
         raise CommandFailed(message, ExitStatus.UNAVAILABLE)
+    recipients = store.manifest["spec"]["backup"].get("recipients", [])
+    if re.findall(r"--recipient=(\w+)", json.dumps(found[0]["spec"])) != recipients:
+        problem = f"the CronJob {store.name} does not follow spec.backup.recipients yet"
+        raise CommandFailed(f"{problem}; try again, or see `kubectl slkv status {store.name}`", ExitStatus.UNAVAILABLE)
     for condition in store.manifest.get("status", {}).get("conditions", ()):
         if (condition["type"], condition["reason"]) == ("BackedUp", "BackupNotScheduled"):
             streams.note(f"warning: {condition['message']}")

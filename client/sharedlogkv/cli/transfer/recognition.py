@@ -18,7 +18,7 @@ _ENV_NAME: Final = re.compile(r"\.env([._-].*)?|.*\.env|.*\.env\.[^.]*", re.IGNO
 _OTHER_SUFFIXES: Final = frozenset({".yaml", ".yml", ".toml", ".ini", ".properties", ".xml", ".hcl", ".conf", ".cfg"})
 """Some of these look like `.env` files, but have other rules for quotes, comments and escapes."""
 _FILE_SUFFIXES: Final = frozenset({".txt", ".csv", ".jsonl", ".gz", ".tgz", ".tar", ".zip", ".slkv", ".db"})
-_BACKUP_NAME: Final = re.compile(r"[^.].*\.slkv(\.gz)?")
+_BACKUP_NAME: Final = re.compile(r"[^.].*\.slkv(\.gz|\.age)?")
 _BACKUP_START: Final = re.compile(rb'\x1f\x8b|\{\s*"format":\s*"%s"|SLKVLOG' % FORMAT.encode())
 _ARCHIVE: Final = re.compile(rb"PK\x03\x04|\xfd7zXZ|BZh[1-9]1AY|\x28\xb5\x2f\xfd|.{257}ustar", re.DOTALL)
 _FIRST_STATEMENT: Final = re.compile(r"(?:\s++|(?:#|//).*+)*+")

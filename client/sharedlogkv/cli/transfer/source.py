@@ -6,6 +6,8 @@ from argparse import Namespace
 from collections.abc import Iterator
 from typing import IO, Final
 
+from sharedlogkv.cli.backup.age_keys import read_age_keys
+from sharedlogkv.cli.backup.file_format import BackupReader
 from sharedlogkv.cli.backup.folder import read_folder as read_backups
 from sharedlogkv.cli.backup.locations import parse_backup_source
 from sharedlogkv.cli.backup.storage import STANDARD_STREAM
@@ -79,6 +81,7 @@ def open_source(arguments: Namespace, prefix: bytes, *, store_name: str = "") ->
         CommandFailed: the source can't be read, or has a fault.
     """
     from_prefix = None if arguments.from_prefix is None else as_folder(arguments.from_prefix)
+    identities = read_age_keys(arguments).identities
     with open_spool() as keys, open_spool() as left_out:
         with _open(arguments, store_name) as (name, format_name, file), count_progress() as advance:
             _check_options(arguments, name, format_name)
@@ -92,8 +95,8 @@ def open_source(arguments: Namespace, prefix: bytes, *, store_name: str = "") ->
             elif format_name == "consul":
                 consul.read(file, name, collector, is_certain=arguments.format is not None)
             else:
-                header = backup.read(file, name, collector, drops_leases=arguments.drop_leases)
-                collector.remark(name, f"the backup is of {header.time}, at revision {header.revision}")
+                with BackupReader(file, name).decrypt(identities) as reader:
+                    backup.read(reader, name, collector, drops_leases=arguments.drop_leases)
         collector.show_remarks()
         if collector.from_prefix and not keys and not left_out:
             no_match = Scope(collector.from_prefix, is_prefix=True).describe_no_match(f"in {name}")
@@ -138,5 +141,7 @@ def _is_device(text: str) -> bool:
 def _check_options(arguments: Namespace, name: str, format_name: str) -> None:
     if arguments.keep_objects and format_name != "json":
         raise BadSource(name, f"--keep-objects is for a JSON object, but the format is {format_name}")
+    if arguments.identity_files and format_name != "backup":
+        raise BadSource(name, f"--identity is for a backup, but the format is {format_name}")
     if arguments.drop_leases and format_name != "backup":
         raise BadSource(name, f"--drop-leases is for a backup, but the format is {format_name}")

@@ -13,10 +13,20 @@ from sharedlogkv_operator.core.backup.jobs import JobView
 from sharedlogkv_operator.core.model.backup_spec import BackupSpec
 from sharedlogkv_operator.core.model.backup_status import Backup, BackupFailure, BackupStatus, RestoreStatus
 from sharedlogkv_operator.core.model.conditions import Condition, ConditionStatus, Finding, format_time
-from sharedlogkv_operator.core.model.resource import Spec, TopicBinding
+from sharedlogkv_operator.core.model.resource import Resource, Spec, TopicBinding
 from sharedlogkv_operator.core.reasons import Reason
 
 CONDITION: Final = "BackedUp"
+NO_RECIPIENTS: Final = (
+    "the store is encrypted, so it takes no plain backups; create a key with `age-keygen`, and put its public key into "
+    "spec.backup.recipients"
+)
+
+
+def lacks_recipients(resource: Resource) -> bool:
+    """Return True if `spec.backup` would write plain data of an encrypted topic. No Job may start then."""
+    backup = resource.spec.backup
+    return resource.encryption is not None and backup is not None and not backup.recipients
 
 
 def are_backups_suspended(spec: Spec, restore: RestoreStatus | None) -> bool:

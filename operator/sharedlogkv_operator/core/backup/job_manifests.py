@@ -2,11 +2,14 @@
 
 The pods run `slkv` from the store's image, as ordinary clients. The kubelet gives them their credentials from Secrets
 of the store's namespace. So a store can copy only what a pod of its namespace could read.
+
+Keys of backups are passed as options. An older image refuses an unknown option, but would ignore a variable.
 """
 
 import re
 from collections.abc import Mapping, Sequence
 from datetime import datetime
+from functools import partial
 from typing import Final
 
 from sharedlogkv_operator.core import constants
@@ -43,6 +46,8 @@ CLONE_FILE: Final = f"{SCRATCH_FOLDER}/source.slkv.gz"
 RESULT_OPTION: Final = "--result-file=/dev/termination-log"
 EVENTUAL_OPTION: Final = "--consistency=eventual"
 CA_VOLUME: Final = "storage-ca"
+IDENTITY_VOLUME: Final = "backup-identity"
+IDENTITY_FOLDER: Final = f"{MOUNT_ROOT}/{IDENTITY_VOLUME}"
 BACKUP_RETRIES: Final = 2
 UNLIMITED_RETRIES: Final = 2**31 - 1
 DEFAULT_RESOURCES: Final = {"requests": {"cpu": "100m", "memory": "128Mi"}}
@@ -101,6 +106,7 @@ def _build_backup_job(
 ) -> Manifest:
     identity = resource.identity
     login = _build_admin_login(identity.name)
+    arguments = [*arguments, *(f"--recipient={recipient}" for recipient in backup.recipients)]
     container = _build_container(resource, BACKUP, arguments, login, backup.destination, default_image=default_image)
     labels = _build_job_labels(identity, BACKUP)
     job: Manifest = {
@@ -118,20 +124,20 @@ def build_restore_job(resource: Resource, bootstrap: BootstrapSpec, *, default_i
     """Return the Job that restores a backup, or a copy of another store. A label has the digest of its spec."""
     identity, storage, source = resource.identity, bootstrap.backup, bootstrap.store
     labels, fields = _build_job_labels(identity, RESTORE), dict[str, object]()
+    keys = _build_identity_volume(bootstrap, is_encrypted=resource.encryption is not None)
+    build_container = partial(_build_container, resource, default_image=default_image, has_identity=keys is not None)
     if source is not None:
         moment = source.time or source.revision
         arguments = [CLONE_FILE, *([] if moment is None else [f"--at={moment}"])]
-        login = _build_source_login(source)
-        fields["initContainers"] = [
-            _build_container(resource, BACKUP, arguments, login, None, default_image=default_image)
-        ]
+        arguments += [] if keys is None else [f"--clone-key={IDENTITY_FOLDER}/clone"]
+        fields["initContainers"] = [build_container(BACKUP, arguments, _build_source_login(source), None)]
         labels |= {} if source.name is None else {constants.SOURCE_LABEL: source.name}
     arguments = [CLONE_FILE, RESULT_OPTION] if storage is None else _build_restore_arguments(storage)
-    login = _build_admin_login(identity.name)
-    fields["containers"] = [_build_container(resource, RESTORE, arguments, login, storage, default_image=default_image)]
+    arguments += [] if keys is None else [f"--identity={IDENTITY_FOLDER}"]
+    fields["containers"] = [build_container(RESTORE, arguments, _build_admin_login(identity.name), storage)]
     spec = {
         "backoffLimit": UNLIMITED_RETRIES,
-        "template": _build_pod(resource, labels, storage, restartPolicy="OnFailure", **fields),
+        "template": _build_pod(resource, labels, storage, keys, restartPolicy="OnFailure", **fields),
     }
     job = build_object(
         identity, api_version="batch/v1", kind="Job", name=name_restore_job(identity), content={"spec": spec}
@@ -212,20 +218,39 @@ def _build_restore_arguments(source: SourceBackup) -> list[str]:
     return [source.url, RESULT_OPTION, *filter(None, options)]
 
 
+def _build_identity_volume(bootstrap: BootstrapSpec, *, is_encrypted: bool) -> Manifest | None:
+    """Return the volume with the private keys of a restore, if it has any.
+
+    The file of an encrypted clone lies on the node's disk, so it gets a key that lies only in memory. A plain clone
+    gets no key, so its command refuses an encrypted source.
+    """
+    if bootstrap.backup is None:
+        return {"name": IDENTITY_VOLUME, "emptyDir": {"medium": "Memory", "sizeLimit": "1Mi"}} if is_encrypted else None
+    if (secret := bootstrap.backup.identity_secret_ref) is None:
+        return None
+    items = {} if secret.key is None else {"items": [{"key": secret.key, "path": secret.key}]}
+    return {"name": IDENTITY_VOLUME, "secret": {"secretName": secret.name, **items}}
+
+
 def _build_job_labels(identity: Identity, component: str) -> dict[str, str]:
     """Return the labels of a Job and its pods. The component keeps the pods out of the replicas' selector."""
     return {**build_labels(identity), COMPONENT_LABEL: component}
 
 
 def _build_pod(
-    resource: Resource, labels: Mapping[str, str], storage: ObjectStorage | None, **fields: object
+    resource: Resource,
+    labels: Mapping[str, str],
+    storage: ObjectStorage | None,
+    keys: Manifest | None = None,
+    /,
+    **fields: object,
 ) -> Manifest:
     """Return a pod template that runs on the same nodes, and with the same restrictions, as the replicas."""
     replicas, jobs = resource.spec.pod_template, resource.spec.job_template
     metadata: Manifest = {"labels": {**jobs.labels, **labels}}
     if jobs.annotations:
         metadata["annotations"] = dict(jobs.annotations)
-    volumes: list[Manifest] = [{"name": "scratch", "emptyDir": {}}]
+    volumes: list[Manifest] = [{"name": "scratch", "emptyDir": {}}, *filter(None, [keys])]
     spec = {**build_pod_settings(replicas), "automountServiceAccountToken": False, "volumes": volumes, **fields}
     # Rules about other pods are meant for replicas, and could leave no node for a Job.
     if node_affinity := get_object(replicas.affinity or {}, "nodeAffinity"):
@@ -246,6 +271,7 @@ def _build_container(
     storage: ObjectStorage | None,
     *,
     default_image: str,
+    has_identity: bool = False,
 ) -> Manifest:
     spec = resource.spec
     variables: list[JsonObject] = [
@@ -256,6 +282,8 @@ def _build_container(
     mounts: list[Manifest] = [{"name": "scratch", "mountPath": SCRATCH_FOLDER}]
     if storage is not None and storage.ca_secret_ref is not None:
         mounts.append({"name": CA_VOLUME, "mountPath": f"{MOUNT_ROOT}/{CA_VOLUME}", "readOnly": True})
+    if has_identity:
+        mounts.append({"name": IDENTITY_VOLUME, "mountPath": IDENTITY_FOLDER})
     return {
         "name": command,
         "image": spec.image or default_image,

@@ -28,6 +28,9 @@ START_LIMIT: Final = timedelta(minutes=5)
 """A pod that takes longer to start is reported, even if no event names a cause."""
 
 _COMMAND_ERROR: Final = re.compile(r"slkv( [a-z]+)?: (?P<text>.*)")
+_NO_ENCRYPTION: Final = re.compile(
+    r"unrecognized arguments: .*--(recipient|identity|clone-key)=|has the format version 3"
+)
 _EXCEPTION: Final = re.compile(r"[\w.]+(Error|Exception)(?=:|$)")
 _CREDENTIALS: Final = re.compile(
     r"(?<=header value ).+|(?<=[ (=])b['\"].+|(?<=://)[^/\s]+(?=@)|(?<=Bearer )\S+|(?<=Credential=)\S+"
@@ -209,6 +212,8 @@ def _describe_end(terminated: JsonObject) -> str:
     """Return the command's own error. Other lines of the log may have credentials, so only an exception is named."""
     reason = terminated.get("reason", "Error")
     last_line = ["", *str(terminated.get("message", "")).strip().splitlines()][-1]
+    if reason == "Error" and _NO_ENCRYPTION.search(last_line):
+        return "the store's image is too old for encrypted backups; update or remove spec.image, or await its upgrade"
     if reason == "Error" and (error := _COMMAND_ERROR.fullmatch(last_line)):
         return _hide_credentials(error["text"])
     exception = _EXCEPTION.match(last_line)

@@ -20,8 +20,18 @@ from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.resource import Spec
 from sharedlogkv_operator.core.reasons import Reason
 
-FIELDS_BY_OPTION: Final = {"--store": "store", "--before": "time", "--allow-empty": "allowEmpty"}
+FIELDS_BY_OPTION: Final = {
+    "--store": "store",
+    "--before": "time",
+    "--allow-empty": "allowEmpty",
+    "--identity": "identitySecretRef",
+}
 """The fields of `spec.bootstrap.backup` for the options that the command's errors name."""
+
+ENCRYPTED_SOURCE: Final = (
+    "the source is encrypted, so its clone must be too; create this store again with spec.encryption and another "
+    "topic.name"
+)
 
 FAILED_ATTEMPTS_LIMIT: Final = 3
 """From this many failures on, the reason is `RestoreFailed`, also during an attempt. A change would reset alerts."""
@@ -94,10 +104,12 @@ def describe_restore(spec: Spec, status: RestoreStatus | None, job: JobView | No
         return Finding(Reason.RESTORING, text)
     if job is None:
         return Finding(Reason.RESTORING, "clients are refused until the restore of spec.bootstrap has finished")
+    if spec.bootstrap.store is not None and "the store is encrypted" in job.error:
+        return Finding(Reason.RESTORE_FAILED, f"Job {job.name} fails: {ENCRYPTED_SOURCE}")
     advice = "".join(
         f"; {option} is spec.bootstrap.backup.{field}"
         for option, field in FIELDS_BY_OPTION.items()
-        if option in job.error
+        if option in job.error and spec.bootstrap.backup is not None
     )
     if problem := _find_problem(job):
         return Finding(Reason.RESTORE_FAILED, f"Job {job.name} fails, and is tried again: {problem}{advice}")

@@ -1,22 +1,18 @@
 """A backup as the source of an import. It gives only keys: neither leases, nor users, nor roles."""
 
-from typing import IO
-
 from sharedlogkv.cli.backup.file_format import BackupReader, NotABackup
-from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.plans.plan import is_in_lock_queue
 from sharedlogkv.cli.transfer.collector import Collector, quote
 from sharedlogkv.client.model import parse_member
 
 
-def read(file: IO[bytes], name: str, collector: Collector, *, drops_leases: bool = False) -> Header:
-    """Give the keys of a backup to `collector`, and return its header. Raises `NotABackup` if it is damaged.
+def read(reader: BackupReader, name: str, collector: Collector, *, drops_leases: bool = False) -> None:
+    """Give the keys of a backup to `collector`. Raises `NotABackup` if it is damaged.
 
     A key with a lease is left out unless `drops_leases`, because nobody would ever remove it.
     """
     if collector.from_prefix is None:
         collector.from_prefix = collector.prefix
-    reader = BackupReader(file, name)
     for kind, page in reader.read_pages(with_origins=False):
         for item in page if kind == "items" else ():
             try:
@@ -30,4 +26,4 @@ def read(file: IO[bytes], name: str, collector: Collector, *, drops_leases: bool
                 collector.leave_out(key, quote(key), "it has a lease; --drop-leases imports it as a lasting key")
             else:
                 collector.add(key, value, name)
-    return reader.header
+    collector.remark(name, f"the backup is of {reader.header.time}, at revision {reader.header.revision}")
