@@ -96,6 +96,12 @@ spec:
                 self.spec.bootstrap.store.name != self.metadata.name
               message: spec.bootstrap.store.name must name another store
             - rule: >-
+                !has(self.spec.encryption) ||
+                ['-operator', '-admin', '-replica'].all(end, self.spec.encryption.secretName != self.metadata.name + end) &&
+                (!has(self.spec.access.users) ||
+                self.spec.access.users.all(user, !has(user.secretName) || user.secretName != self.spec.encryption.secretName))
+              message: spec.encryption.secretName names a Secret that the operator writes and deletes; choose another name
+            - rule: >-
                 (has(self.spec.topic.name) ? self.spec.topic.name : '') ==
                 (has(oldSelf.spec.topic.name) ? oldSelf.spec.topic.name : '') ||
                 has(oldSelf.status) && (has(oldSelf.status.rescue) && oldSelf.status.rescue.state == 'Holding' ||
@@ -1642,6 +1648,29 @@ spec:
                       x-kubernetes-validations:
                         - rule: type(self) == int || self.matches('[1-9]')
                           message: defaultQuotaBytes must be above 0; remove the field for no quota
+                    historyStarts:
+                      type: array
+                      description: >-
+                        Hides the past of up to 1,000 prefixes from their next tenants. Users who may read all keys
+                        still see it.
+                      maxItems: 1000
+                      x-kubernetes-list-type: map
+                      x-kubernetes-list-map-keys: [prefix]
+                      items:
+                        type: object
+                        required: [prefix, revision]
+                        properties:
+                          prefix:
+                            type: string
+                            description: The entry covers the keys that begin with this text.
+                            maxLength: 256
+                          revision:
+                            type: integer
+                            format: int64
+                            description: >-
+                              Revision at which the former tenant's keys were gone. A replica below it refuses reads of
+                              the prefix (503).
+                            minimum: 0
                     corsOrigins:
                       type: array
                       description: >-
@@ -1873,10 +1902,12 @@ spec:
                   required: [secretName, key]
                   properties:
                     secretName:
-                      <<: *secretName
+                      type: string
                       description: >-
                         Secret with the keys. Each entry is 32 random bytes in base64. It must keep all of
                         status.encryption.neededKeys. The operator never creates, owns or deletes it.
+                      maxLength: 253
+                      pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                     key:
                       type: string
                       description: >-

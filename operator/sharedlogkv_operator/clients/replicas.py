@@ -20,6 +20,7 @@ from sharedlogkv_operator.core.autoscaler.balancer import Move
 from sharedlogkv_operator.core.autoscaler.observation import MIN_CPU, Sample
 from sharedlogkv_operator.core.errors import ReplicaUnreachable
 from sharedlogkv_operator.core.model.backup_status import RestoreState, RestoreStatus
+from sharedlogkv_operator.core.model.encryption import KeyReport
 from sharedlogkv_operator.core.model.leader import LeaderReport
 from sharedlogkv_operator.core.model.log_progress import LogReport, Progress
 from sharedlogkv_operator.core.model.replica_warnings import parse_warnings
@@ -66,6 +67,7 @@ class ReplicaStatus:
         are_writes_stopped: True if the replica refuses writes for a rescue.
         refusals: the causes for which the replica keeps refusing requests, as messages by reason.
         size: the size of the store, and the need for memory.
+        encryption: the replica's keys; None if it has no folder of keys.
     """
 
     is_ready: bool
@@ -90,6 +92,7 @@ class ReplicaStatus:
     are_writes_stopped: bool = False
     size: SizeReport | None = None
     refusals: Mapping[Reason, str] = field(default_factory=dict)
+    encryption: KeyReport | None = None
 
 
 class ReplicaClient(Protocol):
@@ -269,6 +272,7 @@ class _Document(msgspec.Struct, rename="camel"):
     map: _Map | None = None
     writes: str | None = None
     memory_short: bool = False
+    encryption: KeyReport | None = None
 
     def to_log_report(self) -> LogReport | None:
         if self.log.id is None:
@@ -320,6 +324,7 @@ def parse_replica_status(document: object) -> ReplicaStatus:
         is_last_copy=parsed.map is not None and parsed.map.last_copy,
         are_writes_stopped=parsed.writes in ("Stopping", "Stopped"),
         size=SizeReport(store.size_bytes, store.max_bytes, parsed.memory_short) if store else None,
+        encryption=parsed.encryption,
     )
 
 

@@ -65,6 +65,7 @@ PAUSE_SCALING_ANNOTATION: Final = f"{GROUP}/pause-scaling"
 """With "true", the autoscaler does not change the number of replicas, but `kubectl scale` does."""
 
 CONTAINER: Final = "replica"
+KEYS_VOLUME: Final = "topic-keys"
 HTTP_PORT: Final = 8080
 ADMIN_PORT: Final = 9090
 PEER_PORT: Final = 8081
@@ -134,6 +135,8 @@ ENV_IDEMPOTENCY_SECONDS: Final = "SLKV_REPLICA_IDEMPOTENCY_SECONDS"
 ENV_RECORD_USERS: Final = "SLKV_REPLICA_RECORD_USERS"
 ENV_CONSOLE: Final = "SLKV_REPLICA_CONSOLE"
 ENV_START_FROM: Final = "SLKV_REPLICA_START_FROM"
+ENV_ENCRYPTION_KEYS_DIR: Final = "SLKV_REPLICA_ENCRYPTION_KEYS_DIR"
+ENV_ENCRYPTION_KEY: Final = "SLKV_REPLICA_ENCRYPTION_KEY"
 
 
 def name_owner(cluster: str, namespace: str, resource_name: str) -> str:

@@ -34,6 +34,7 @@ class Reason(Enum):
     MEMORY_UNAVAILABLE = "MemoryUnavailable"
     CERTIFICATE_EXPIRING = "CertificateExpiring"
     SERVICE_NAME_MISSING = "ServiceNameMissing"
+    NEW_TOPIC_NEEDED = "NewTopicNeeded"
 
     # The state of the backups. It does not affect `Ready`.
     BACKUP_SUCCEEDED = "BackupSucceeded"
@@ -53,6 +54,7 @@ class Reason(Enum):
     TOKEN_UNAVAILABLE = "TokenUnavailable"
     WRITES_THROTTLED = "WritesThrottled"
     RECORDS_LEFT_OUT = "RecordsLeftOut"
+    FORGED_RECORDS = "ForgedRecords"
 
     # A replica warns of another problem.
     QUOTAS_NOT_ENFORCED = "QuotasNotEnforced"
@@ -68,6 +70,7 @@ class Reason(Enum):
     SCALING_DOWN = "ScalingDown"
     REPLICAS_NOT_READY = "ReplicasNotReady"
     WRITE_MODE_CHANGING = "WriteModeChanging"
+    ENCRYPTION_KEY_PENDING = "EncryptionKeyPending"
     RESTORING = "Restoring"
     RESCUING = "Rescuing"
     NO_LEADER = "NoLeader"
@@ -108,6 +111,9 @@ class Reason(Enum):
     WRITES_STOPPED = "WritesStopped"
     TOPIC_REPLACED = "TopicReplaced"
     TOPIC_OWNED_ELSEWHERE = "TopicOwnedElsewhere"
+    TOPIC_ENCRYPTED = "TopicEncrypted"
+    TOPIC_NOT_ENCRYPTED = "TopicNotEncrypted"
+    ENCRYPTION_KEY_MISSING = "EncryptionKeyMissing"
     LEADERSHIP_REFUSED = "LeadershipRefused"
     WRITES_REFUSED = "WritesRefused"
     ROLLOUT_STALLED = "RolloutStalled"
@@ -155,6 +161,9 @@ STALLED: Final = frozenset(
         Reason.WRITES_STOPPED,
         Reason.TOPIC_REPLACED,
         Reason.TOPIC_OWNED_ELSEWHERE,
+        Reason.TOPIC_ENCRYPTED,
+        Reason.TOPIC_NOT_ENCRYPTED,
+        Reason.ENCRYPTION_KEY_MISSING,
         Reason.LEADERSHIP_REFUSED,
         Reason.WRITES_REFUSED,
         Reason.ROLLOUT_STALLED,
@@ -170,5 +179,11 @@ STALLED: Final = frozenset(
 )
 """Problems that need a person. They make the condition `Stalled` True."""
 
-LOSSES: Final = (Reason.TOPIC_LOST, Reason.BEGINNING_LOST, Reason.LOG_DAMAGED, Reason.LOSS_SUSPECTED)
+LOSSES: Final = (
+    Reason.TOPIC_LOST,
+    Reason.BEGINNING_LOST,
+    Reason.LOG_DAMAGED,
+    Reason.ENCRYPTION_KEY_MISSING,
+    Reason.LOSS_SUSPECTED,
+)
 """The reasons of the condition `LastCopy`, the gravest first. A change to a graver reason counts as another loss."""

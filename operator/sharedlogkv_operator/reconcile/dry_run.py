@@ -14,11 +14,13 @@ from sharedlogkv_operator.core.model.conditions import TOPIC_USABLE, Finding
 from sharedlogkv_operator.core.model.outcome import Outcome
 from sharedlogkv_operator.core.model.resource import Resource, WriteMode
 from sharedlogkv_operator.core.reasons import Reason
+from sharedlogkv_operator.core.topic.encryption import recover_encryption, reset_encryption
 from sharedlogkv_operator.core.topic.last_copy import update_last_copy
 from sharedlogkv_operator.core.topic.topic import CreateTopic, RefuseTopic, TopicDecision, UseTopic
 from sharedlogkv_operator.core.topic.topic_check import TopicCheck, judge_topic
 from sharedlogkv_operator.reconcile.access import AccessStep
 from sharedlogkv_operator.reconcile.children import Children
+from sharedlogkv_operator.reconcile.encryption import EncryptionStep
 from sharedlogkv_operator.reconcile.replicas import ReplicaObserver
 from sharedlogkv_operator.reconcile.restore import RestoreStep
 from sharedlogkv_operator.reconcile.topic import TopicStep
@@ -44,6 +46,7 @@ class DryRun:
         self,
         access: AccessStep,
         topic: TopicStep,
+        encryption: EncryptionStep,
         children: Children,
         observer: ReplicaObserver,
         restore: RestoreStep,
@@ -53,6 +56,7 @@ class DryRun:
         """Use the same steps as a normal pass."""
         self._access = access
         self._topic = topic
+        self._encryption = encryption
         self._children = children
         self._observer = observer
         self._restore = restore
@@ -78,9 +82,15 @@ class DryRun:
                 else:  # The pass would bind another topic.
                     binding, check = None, TopicCheck.PASSED
                 observed = replace(observed, replicas=await self._observer.observe(resource))
+                resource, observed = await self._encryption.plan(resource, observed)
                 observed = update_last_copy(resource, observed, now=self._now())
                 binding = update_last_copy(resource, replace(observed, binding=binding), now=self._now()).binding
-                plan += await self._plan_children(replace(resource, binding=binding), topic_id, check)
+                target = replace(resource, binding=binding)
+                if binding is None:
+                    target = reset_encryption(target)
+                elif resource.binding is None:
+                    target = recover_encryption(target, observed.replicas)
+                plan += await self._plan_children(target, topic_id, check)
                 observed, restore_plan = await self._restore.plan(resource, observed)
                 plan += restore_plan
                 problem = observed.problem

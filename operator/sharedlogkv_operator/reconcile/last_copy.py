@@ -49,13 +49,13 @@ class LastCopyStep:
         self._now = now
 
     async def record(self, resource: Resource, outcome: Outcome) -> tuple[Resource, Outcome]:
-        """Ask the replicas, and write a change of `lastCopy` to the status before any step acts on it.
+        """Write a change of `lastCopy` to the status before any step acts on it.
 
         Raises:
             KubeUnavailable, KubeRefused, ResourceGone: the status can't be written.
         """
         before = outcome.binding and outcome.binding.last_copy
-        outcome = update_last_copy(resource, await self._observer.check(resource, outcome), now=self._now())
+        outcome = update_last_copy(resource, outcome, now=self._now())
         if outcome.binding is not None and outcome.binding.last_copy != before:
             status = {**resource.status, "topic": outcome.binding.to_json()}
             resource = resource.after_write(await self._kube.write_status(resource.identity, status))

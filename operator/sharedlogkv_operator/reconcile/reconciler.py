@@ -47,6 +47,7 @@ from sharedlogkv_operator.reconcile.backups import end_jobs, observe_backups
 from sharedlogkv_operator.reconcile.children import Children
 from sharedlogkv_operator.reconcile.deletion import Deletion
 from sharedlogkv_operator.reconcile.dry_run import DryRun, find_pause
+from sharedlogkv_operator.reconcile.encryption import EncryptionStep
 from sharedlogkv_operator.reconcile.last_copy import LastCopyStep
 from sharedlogkv_operator.reconcile.leader_transfer import LeaderTransfer
 from sharedlogkv_operator.reconcile.lost_revisions import LostRevisionsStep
@@ -103,12 +104,15 @@ class Reconciler:
         self._leader_transfer = LeaderTransfer(self._observer, replica_client, now=now)
         self._take_over = TakeOver(self._observer, replica_client, now=now)
         self._deletion = Deletion(kube, access, self._observer, self._reporter, prefixes=self._prefixes, now=now)
+        self._encryption = EncryptionStep(kube)
         self._migration = legacy.Migration(kube)
         self._restore = RestoreStep(kube, default_image=config.replica_image, now=now)
         self._last_copy = LastCopyStep(
             kube, self._observer, replica_client, self._upgrades, default_image=config.replica_image, now=now
         )
-        self._dry_run = DryRun(self._access, self._topic, self._children, self._observer, self._restore, now=now)
+        self._dry_run = DryRun(
+            self._access, self._topic, self._encryption, self._children, self._observer, self._restore, now=now
+        )
 
     async def reconcile(self, namespace: str, name: str) -> Result:
         """Run one pass over the resource. It may be cancelled at any await.
@@ -178,7 +182,7 @@ class Reconciler:
         resource = await self._deletion.update_finalizer(resource)
         resource, outcome = await self._topic.reconcile(resource)
         resource, outcome = await self._migration.orphan_old_replicas(resource, access.add_to(outcome))
-        resource, outcome = await self._last_copy.record(resource, outcome)
+        resource, outcome = await self._observe(resource, outcome)
         outcome = await self._children.reconcile(self._memory.resize(resource, outcome.replicas), outcome)
         outcome = access.clients.add_to(await self._observer.check(resource, outcome))
         outcome = await self._lost_revisions.reconcile(resource, outcome)
@@ -190,6 +194,11 @@ class Reconciler:
         outcome = await self._leader_transfer.advance(resource, outcome)
         outcome = await self._take_over.advance(resource, outcome)
         return await self._report(resource, outcome)
+
+    async def _observe(self, resource: Resource, outcome: Outcome) -> tuple[Resource, Outcome]:
+        """Ask the replicas, and record the keys for new pods, and the pods that must stay."""
+        resource, outcome = await self._encryption.reconcile(resource, await self._observer.check(resource, outcome))
+        return await self._last_copy.record(resource, outcome)
 
     async def _refuse(self, resource: Resource, refusal: Finding) -> Result:
         """Report that the namespace may not use the topic. This sends no request to Kafka, and starts no store.
@@ -206,7 +215,7 @@ class Reconciler:
         )
         if outcome.replicas is not None and outcome.pause is None:
             access = await self._access.reconcile(resource)
-            resource, outcome = await self._last_copy.record(resource, outcome)
+            resource, outcome = await self._observe(resource, outcome)
             resized = self._memory.resize(resource, outcome.replicas)
             outcome = await self._children.reconcile(resized, access.add_to(outcome))
             outcome = access.clients.add_to(outcome)

@@ -30,6 +30,7 @@ from sharedlogkv_operator.core.model.pods import (
     DELETION_COST,
     PodView,
     find_address,
+    read_encryption,
     read_template_variables,
     view_pods,
 )
@@ -148,6 +149,10 @@ class ReplicaObserver:
             do_reads_need_log=resource.spec.reads.default_consistency in _CONSISTENCIES_WITH_LOG,
             lacks_service_certificate=any("serviceCertificate" not in each.features for each in ready.values()),
             sizes={name: status.size for name, status in statuses.items() if status.size is not None},
+            keys={name: status.encryption for name, status in statuses.items() if status.encryption is not None},
+            lacks_encryption=any("encryption" not in status.features for status in statuses.values()),
+            template_topic_id=read_template_variables(deployment).get(constants.ENV_TOPIC_ID),
+            template_encryption=read_encryption(get_object(deployment, "spec", "template")),
         )
 
     async def read_topic_owner(self, resource: Resource, *, topic_id: str) -> TopicOwner | None:

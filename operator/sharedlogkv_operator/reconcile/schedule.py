@@ -66,5 +66,5 @@ def schedule(outcome: Outcome, conditions: tuple[Condition, ...]) -> Result:
         return Result(conditions, backs_off=True)
     # No watch event announces the progress of a replica, the end of an election, or the removal of an old child.
     is_reconciling = any(found.type == "Reconciling" and found.status.value == "True" for found in conditions)
-    is_changing = is_reconciling or Reason.NO_LEADER.value in reasons
+    is_changing = is_reconciling or bool(reasons & {Reason.NO_LEADER.value, Reason.ENCRYPTION_KEY_MISSING.value})
     return Result(conditions, after_seconds=outcome.requeue_seconds or (SOON_SECONDS if is_changing else None))

@@ -34,6 +34,8 @@ from sharedlogkv_operator.core.model.outcome import Event, Outcome
 from sharedlogkv_operator.core.model.rescue import RescueState, RescueStatus
 from sharedlogkv_operator.core.model.resource import Resource, TopicBinding, TopicOrigin, WriteMode
 from sharedlogkv_operator.core.reasons import Reason
+from sharedlogkv_operator.core.status.status import add_encryption
+from sharedlogkv_operator.core.topic.encryption import find_key_obstacle, reset_encryption
 from sharedlogkv_operator.core.topic.first_offset import check_first_offset
 from sharedlogkv_operator.core.topic.last_copy import name_damage
 from sharedlogkv_operator.core.topic.lost_revisions import find_lost_revision
@@ -51,6 +53,7 @@ from sharedlogkv_operator.core.topic.topic import (
     recover_binding,
 )
 from sharedlogkv_operator.core.topic.topic_prefixes import TopicPrefixes
+from sharedlogkv_operator.reconcile.encryption import read_key_secrets
 from sharedlogkv_operator.reconcile.replicas import ReplicaObserver
 from sharedlogkv_operator.reconcile.schedule import SOON_SECONDS
 from sharedlogkv_operator.reconcile.topic_changes import TopicCreator, change_settings
@@ -104,12 +107,15 @@ class TopicStep:
         former, name = resource.binding, resource.next_topic_name or resource.spec.topic.name
         assert former is not None, "only a bound store is held"
         spec = structs.replace(resource.spec, topic=structs.replace(resource.spec.topic, name=name))
-        target = replace(resource, spec=spec, binding=None, next_topic_name=None)
+        target = reset_encryption(replace(resource, spec=spec, binding=None, next_topic_name=None))
         is_exempt = former.exempt_from_prefixes and name == former.name
         if not is_exempt and (refusal := self._prefixes.find_refusal(target)) is not None:
             return refusal.message
         with self._conflicts.lock(target):
             try:
+                secrets = await read_key_secrets(self._kube, target)
+                if obstacle := find_key_obstacle(target, await self._observer.observe(resource), secrets):
+                    return obstacle
                 async with self._kafka.borrow(target) as admin:
                     observed = await admin.describe_topic(name)
                     if observed is not None and (end := await admin.read_end_offset(name)) is None:
@@ -127,7 +133,7 @@ class TopicStep:
                 return "a replica accepts writes again, so the saved data may be outdated"
             binding = structs.replace(outcome.binding, exempt_from_prefixes=is_exempt)
             status = {
-                **resource.status,
+                **add_encryption(resource.status, target),
                 "topic": binding.to_json(),
                 "rescue": RescueStatus(former.id, RescueState.RESTORING).to_json(),
                 "restore": RestoreStatus(RestoreState.AWAITED).to_json(),
@@ -156,8 +162,9 @@ class TopicStep:
             former_id = None if resource.binding is None else resource.binding.id
             if outcome.binding is not None and outcome.binding.id != former_id:
                 first_offset = outcome.binding.first_offset  # a new binding has just read it
+                resource = reset_encryption(resource)
             if outcome.binding is not None and outcome.binding != recorded:
-                status = {**resource.status, "topic": outcome.binding.to_json()}
+                status = {**add_encryption(resource.status, resource), "topic": outcome.binding.to_json()}
                 resource = resource.after_write(await self._kube.write_status(resource.identity, status))
                 self._creator.forget(resource)
         return resource, replace(

@@ -47,6 +47,7 @@ _LOSSES: Final = {
         "Records are missing. If a broker has an intact copy, let it lead the partition. Accept the loss only if no "
         "pod has the keys."
     ),
+    "EncryptionKeyMissing": Step("Put the key into the Secret. If it is lost, name a new key, and rescue the store."),
     "LossSuspected": Step("The pods in the message name no cause, or do not answer. Read their logs.", _LOGS),
 }
 
@@ -56,6 +57,8 @@ _RISKS: Final = {
         "ACL. Restart the replicas to clear the reason.",
         "kubectl slkv restart {name} {options}",
     ),
+    "ForgedRecords": Step("Remove other programs' Write ACLs."),
+    "NewTopicNeeded": Step("A [rescue](backup.md#rescue-a-store) applies `spec.encryption`.", RESCUE),
     "SettingsReverted": Step(
         "**Kafka may delete data.** List [all settings](kafka.md#settings) in the tool that reverts them, such as "
         "Strimzi or Terraform."
@@ -222,6 +225,9 @@ _BACKUPS: Final = {
 }
 
 _RESOURCE: Final = {
+    "EncryptionKeyPending": Step("Wait for the pods.", _PODS),
+    "TopicEncrypted": Step("Set `spec.encryption`.", EDIT),
+    "TopicNotEncrypted": Step("Start without `spec.encryption`, then add it.", EDIT),
     "Progressing": Step(
         "Wait. If nothing changes within a minute, check that [the operator](#the-operator) runs.", LIST_OPERATORS
     ),

@@ -82,7 +82,9 @@ def _strip_markdown(text: str) -> str:
 def _find_steps(report: Report) -> Iterator[Step]:
     pod_steps = [POD_STEPS[replica.state] for replica in report.replicas or () if replica.state in POD_STEPS]
     pod_steps += _find_creation_steps(report)
-    if report.find_condition("LastCopy") is not None:
+    if (last_copy := report.find_condition("LastCopy")) is not None:
+        if last_copy.reason == "EncryptionKeyMissing":  # The key's return makes a rescue needless.
+            yield _link_runbook(last_copy.reason)
         backup = replace(_LAST_COPY, command="kubectl slkv backup {name} FILE --consistency eventual {options}")
         yield backup if report.write_mode == "ReadOnly" else _LAST_COPY
     for reason in _find_reasons(report):

@@ -58,6 +58,15 @@ class Topic:
 
 
 @dataclass(frozen=True, slots=True)
+class Encryption:
+    """`status.encryption`. Each of `needed_keys` has a `name` and an `id`."""
+
+    secret_name: str
+    key: str
+    needed_keys: Sequence[Mapping[str, str]]
+
+
+@dataclass(frozen=True, slots=True)
 class StoreSize:
     """The size of the store, according to the replica with the highest revision."""
 
@@ -192,6 +201,7 @@ class Report:
     quotas: Sequence[Quota] = ()
     quota_count: int = 0
     memory: GrownMemory | None = None
+    encryption: Encryption | None = None
 
     def find_condition(self, type_: str) -> Condition | None:
         """Return the condition of this type, or None."""
@@ -236,6 +246,7 @@ def build_report(
         quotas=quotas,
         quota_count=newest.get("quotaCount", len(quotas)),
         memory=_parse_memory(spec, status),
+        encryption=_parse_encryption(status),
     )
 
 
@@ -297,6 +308,11 @@ def _parse_memory(spec: Manifest, status: Manifest) -> GrownMemory | None:
         return None
     maximum = spec.get("autoscaling", {}).get("maxMemory")
     return GrownMemory(memory.get("request"), memory.get("limit"), None if maximum is None else str(maximum))
+
+
+def _parse_encryption(status: Manifest) -> Encryption | None:
+    found = status.get("encryption")
+    return None if found is None else Encryption(found["secretName"], found["key"], found.get("neededKeys", []))
 
 
 def _parse_last_backup(status: Manifest) -> Backup | None:

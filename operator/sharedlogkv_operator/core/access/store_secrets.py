@@ -100,7 +100,7 @@ class StoreSecrets:
         """The names of the users' Secrets that the store still owns, although no user gets them any more."""
         if self.resource.ignored.has_any_in("spec.access"):  # A field of another release may ask for them.
             return []
-        return sorted(self._find_user_secrets().difference(self._select_users()))
+        return sorted(self._find_user_secrets().difference(self._select_users(), self.resource.encryption_secret_names))
 
     def is_foreign(self, name: str) -> bool:
         """Return True if the Secret exists, and the store neither owns nor adopts it."""
@@ -207,7 +207,8 @@ class StoreSecrets:
     def mounted_version(self) -> str:
         """A value that changes with each mounted Secret, and reveals nothing of their content."""
         names = (self.resource.identity.name_secret(SecretRole.REPLICA), *self.resource.spec.tls.secret_names)
-        return compute_digest([self._get_version(name) for name in names])
+        keys = sorted(self.resource.encryption_secret_names)
+        return compute_digest([self._get_version(name) for name in (*names, *keys)])
 
     @property
     def input_version(self) -> object:
@@ -280,6 +281,7 @@ class StoreSecrets:
             return True
         identity, spec = self.resource.identity, self.resource.spec
         reserved = {*identity.secret_names, *spec.tls.secret_names, *spec.kafka.secret_names}
+        reserved |= self.resource.encryption_secret_names
         reserved |= {source.name for each in spec.access.users for source in each.token_secret_refs}
         reserved |= {other.secret_name for other in spec.access.users if other is not user and other.secret_name}
         return name not in reserved and not self.is_foreign(name)

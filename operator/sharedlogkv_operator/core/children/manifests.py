@@ -169,6 +169,14 @@ def build_pod_monitor(identity: Identity, settings: PodMonitorSettings) -> Manif
     """Return the PodMonitor with which Prometheus scrapes the replicas. Each store has its own CA and token."""
     token = {"name": identity.name_secret(SecretRole.OPERATOR), "key": constants.MONITOR_TOKEN_ENTRY}
     bundle = {"name": identity.name_secret(SecretRole.REPLICA), "key": constants.CA_ENTRY}
+    # etcd's alerts select jobs with "etcd" in their names. `up` keeps its job, because a store needs no quorum.
+    etcd_job = {
+        "action": "replace",
+        "sourceLabels": ["__name__"],
+        "regex": "etcd_.+",
+        "targetLabel": "job",
+        "replacement": f"{identity.key}/etcd",
+    }
     endpoint = {
         "port": "admin",
         "path": "/metrics",
@@ -176,6 +184,7 @@ def build_pod_monitor(identity: Identity, settings: PodMonitorSettings) -> Manif
         "scheme": "https",
         "tlsConfig": {"serverName": identity.host, "ca": {"secret": bundle}},
         "authorization": {"credentials": token},
+        "metricRelabelings": [etcd_job],
     }
     spec: Manifest = {
         "selector": {"matchLabels": build_selector(identity)},
@@ -370,6 +379,7 @@ def _build_container(resource: Resource, *, topic_id: str, owner: str, image: st
         {"name": constants.ENV_DEFAULT_MAX_LAG_SECONDS, "value": str(spec.reads.max_lag_seconds)},
         *kafka_settings.build_environment(spec.kafka),
         *_build_access_environment(resource),
+        *_build_encryption_environment(resource),
     ]
     if all(variable["name"] != constants.ENV_ZONE for variable in spec.pod_template.env):
         # Kubernetes 1.35 and newer copies this label from the node (KEP-4742, feature gate
@@ -419,6 +429,9 @@ def _build_container(resource: Resource, *, topic_id: str, owner: str, image: st
         "readinessProbe": _build_probe("/readyz", period_seconds=2, timeout_seconds=2),
         "securityContext": build_container_security_context(spec.pod_template),
     }
+    if resource.encryption is not None:
+        # An earlier release would ignore the variables, and write plain data. An unknown option ends it.
+        container["args"] = [f"--encryption-key={resource.encryption.key}"]
     if spec.resources:
         container["resources"] = dict(spec.resources)
     return container
@@ -437,6 +450,9 @@ def _build_volumes(resource: Resource) -> list[Manifest]:
         # Only this entry, because the Secret may also have the CA's key.
         items = [{"key": client_ca.key, "path": constants.CA_ENTRY}]
         sources[CLIENT_CA_VOLUME] = {"secretName": client_ca.name, "items": items}
+    if resource.encryption is not None:
+        # Not optional: the kubelet would empty the volume when the Secret is deleted.
+        sources[constants.KEYS_VOLUME] = {"secretName": resource.encryption.secret_name}
     volumes: list[Manifest] = [{"name": name, "secret": source} for name, source in sources.items()]
     return [*volumes, *kafka_settings.build_volumes(resource.spec.kafka)]
 
@@ -463,6 +479,15 @@ def _build_access_environment(resource: Resource) -> list[Manifest]:
     if tls.client_ca_secret_ref is not None:
         values[constants.ENV_TLS_CLIENT_CA_FILE] = f"{MOUNT_ROOT}/{CLIENT_CA_VOLUME}/{constants.CA_ENTRY}"
     return [{"name": name, "value": value} for name, value in values.items()]
+
+
+def _build_encryption_environment(resource: Resource) -> list[Manifest]:
+    if resource.encryption is None:
+        return []
+    return [
+        {"name": constants.ENV_ENCRYPTION_KEYS_DIR, "value": f"{MOUNT_ROOT}/{constants.KEYS_VOLUME}"},
+        {"name": constants.ENV_ENCRYPTION_KEY, "value": resource.encryption.key},
+    ]
 
 
 def _build_etcd_environment(etcd: EtcdSpec, endpoint: str) -> list[Manifest]:

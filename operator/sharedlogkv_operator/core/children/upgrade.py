@@ -12,7 +12,7 @@ from sharedlogkv_operator.core.children.kafka_settings import parse_applied_kafk
 from sharedlogkv_operator.core.children.manifests import Manifest, add_metadata, compute_digest
 from sharedlogkv_operator.core.children.scaling import count_replicas, read_replicas
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
-from sharedlogkv_operator.core.model.pods import MEMORY_LABEL, read_template_variables
+from sharedlogkv_operator.core.model.pods import MEMORY_LABEL, read_encryption, read_template_variables
 from sharedlogkv_operator.core.model.resource import Resource
 
 GENERATION_LABEL: Final = f"{constants.GROUP}/applied-generation"
@@ -172,4 +172,5 @@ def _digest_settings(resource: Resource) -> str:
 def _read_urgent_settings(deployment: JsonObject) -> object:
     variables = read_template_variables(deployment)
     login = parse_applied_kafka_spec(deployment, ""), read_login_account(deployment)
-    return [variables.get(name) for name in URGENT_VARIABLES], login
+    encryption = read_encryption(get_object(deployment, "spec", "template"))
+    return [variables.get(name) for name in URGENT_VARIABLES], login, encryption

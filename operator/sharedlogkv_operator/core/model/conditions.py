@@ -13,7 +13,9 @@ from sharedlogkv_operator.core.reasons import Reason
 TOPIC_NOTICES: Final = ("TopicLimited", "TopicUnverified")
 """The conditions about the settings of a usable topic. They exist only while they are True."""
 
-STEP_NOTICES: Final = ("UpgradeHalted", "MemoryLimited", "CertificateLimited")
+ENCRYPTION_LIMITED: Final = "EncryptionLimited"
+
+STEP_NOTICES: Final = ("UpgradeHalted", "MemoryLimited", "CertificateLimited", ENCRYPTION_LIMITED)
 """The conditions that steps set with `Outcome.notices`. They exist only while they are True."""
 
 CONDITION_TYPES: Final = {
@@ -49,6 +51,7 @@ CONDITION_TYPES: Final = {
     "UpgradeHalted": "The operator's new image or pod template has failed on one store. Absent otherwise.",
     "MemoryLimited": "The store needs more memory, and the operator can't add it. Absent otherwise.",
     "CertificateLimited": "Clients can connect, but the certificate needs attention. Absent otherwise.",
+    ENCRYPTION_LIMITED: "A key is missing, or the store does not follow `spec.encryption` yet. Absent otherwise.",
     "ScalingActive": (
         "The operator sets the number of replicas. Only with `autoscaling.mode: BuiltIn`. While it is False for a "
         "suspended or paused store, `status.scaling` keeps its contents."

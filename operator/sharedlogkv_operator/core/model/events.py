@@ -84,6 +84,7 @@ NORMAL_REASONS: Final = frozenset(
         Reason.PLANNING,
         Reason.ELECTED,
         Reason.WRITE_MODE_CHANGING,
+        Reason.ENCRYPTION_KEY_PENDING,
         Reason.CHILD_TERMINATING,
         Reason.DELETING,
         Reason.RESTORING,

@@ -7,6 +7,7 @@ from sharedlogkv_operator.core.json_fields import JsonObject
 from sharedlogkv_operator.core.model.backup_status import BackupStatus, RestoreStatus
 from sharedlogkv_operator.core.model.client_trust import ClientTrust
 from sharedlogkv_operator.core.model.conditions import Finding
+from sharedlogkv_operator.core.model.encryption import EncryptionSpec, KeyReport
 from sharedlogkv_operator.core.model.leader import Leadership
 from sharedlogkv_operator.core.model.log_progress import LogReport, Progress
 from sharedlogkv_operator.core.model.pods import DeploymentView, PodView
@@ -62,6 +63,10 @@ class Replicas:
         do_reads_need_log: True if a read with the default consistency fails without Kafka.
         lacks_service_certificate: True if a ready replica is too old to serve a second certificate.
         sizes: the report of each replica that has answered, by pod.
+        keys: the report of each replica that has answered and has a folder of keys, by pod.
+        lacks_encryption: True if a replica is too old for an encrypted topic.
+        template_topic_id: the topic in the Deployment's pod template.
+        template_encryption: the Secret and the key in this template; None if it has none.
     """
 
     wanted: int
@@ -94,6 +99,10 @@ class Replicas:
     do_reads_need_log: bool = False
     lacks_service_certificate: bool = False
     sizes: Mapping[str, SizeReport] = field(default_factory=dict)
+    keys: Mapping[str, KeyReport] = field(default_factory=dict)
+    lacks_encryption: bool = False
+    template_topic_id: str | None = None
+    template_encryption: EncryptionSpec | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,6 +140,7 @@ class Outcome:
         can_memory_grow: True while the operator can give the replicas more memory.
         lacks_deployment: True if the pass has found that a bound store has no Deployment.
         client_problem: set if clients with the store's own Secrets can't connect or log in.
+        key_holders: the pods that may have the only copy of an encryption key; None if the keys were not checked.
     """
 
     topic: Finding | None
@@ -163,6 +173,7 @@ class Outcome:
     can_memory_grow: bool = False
     lacks_deployment: bool = False
     client_problem: Finding | None = None
+    key_holders: frozenset[str] | None = None
 
     @property
     def is_beginning_lost(self) -> bool:

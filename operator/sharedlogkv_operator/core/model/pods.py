@@ -11,6 +11,7 @@ from typing import Final
 
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
+from sharedlogkv_operator.core.model.encryption import EncryptionSpec
 from sharedlogkv_operator.core.text import shorten
 
 STARTING_REASONS: Final = frozenset({"ContainerCreating", "PodInitializing"})
@@ -100,6 +101,7 @@ class PodView:
         ready_since: the time since which the pod is ready; None if it is not ready.
         was_oom_killed: the latest end of the replica's container was a kill for lack of memory.
         is_unschedulable: the scheduler has found no node for the pod.
+        encryption: the Secret and the key that the pod was given; None if it has none.
     """
 
     name: str
@@ -122,6 +124,7 @@ class PodView:
     ready_since: datetime | None = None
     was_oom_killed: bool = False
     is_unschedulable: bool = False
+    encryption: EncryptionSpec | None = None
 
 
 def view_deployment(deployment: JsonObject) -> DeploymentView:
@@ -209,6 +212,15 @@ def read_first_offset(pod: JsonObject) -> int:
     return read_number(pod, constants.ENV_FIRST_OFFSET) or 0
 
 
+def read_encryption(pod: JsonObject) -> EncryptionSpec | None:
+    """Return the replica's Secret and key, or None for a plain topic. `pod` may also be a pod template."""
+    key = read_variables(pod).get(constants.ENV_ENCRYPTION_KEY)
+    for volume in get_objects(pod, "spec", "volumes"):
+        if key is not None and volume.get("name") == constants.KEYS_VOLUME:
+            return EncryptionSpec(str(get_object(volume, "secret").get("secretName")), key)
+    return None
+
+
 def read_number(pod: JsonObject, variable: str) -> int | None:
     """Return the number in a variable of the replica, or None. `pod` may also be a pod template."""
     text = read_variables(pod).get(variable, "")
@@ -246,6 +258,7 @@ def _view_pod(pod: JsonObject) -> PodView:
         ready_since=_parse_time(ready.get("lastTransitionTime")) if is_ready else None,
         was_oom_killed=_read_last_end(replica).get("reason") == "OOMKilled",
         is_unschedulable=get_object(conditions, "PodScheduled").get("reason") == "Unschedulable",
+        encryption=read_encryption(pod),
     )
 
 

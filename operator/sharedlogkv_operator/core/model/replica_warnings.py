@@ -15,6 +15,7 @@ LOG_WARNINGS: Final = (
     Reason.TOKEN_UNAVAILABLE,
     Reason.WRITES_LOST,  # It stays for a day, so it must not hide the problems above.
     Reason.WRITES_THROTTLED,
+    Reason.FORGED_RECORDS,
     Reason.RECORDS_LEFT_OUT,
 )
 """Problems of the log, the gravest first."""
@@ -23,6 +24,7 @@ WARNING_REASONS: Final = (
     Reason.TOPIC_LOST,
     Reason.BEGINNING_LOST,
     Reason.LOG_DAMAGED,
+    Reason.ENCRYPTION_KEY_MISSING,
     Reason.WRITES_REFUSED,
     *LOG_WARNINGS,
     Reason.LEADER_UNREACHABLE,

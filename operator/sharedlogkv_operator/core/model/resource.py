@@ -292,6 +292,13 @@ class Quota(ApiStruct, frozen=True):
     max_bytes: int
 
 
+class HistoryStart(ApiStruct, frozen=True):
+    """An item of `spec.access.historyStarts`."""
+
+    prefix: str
+    revision: int
+
+
 class AccessSpec(ApiStruct, frozen=True):
     """`spec.access`."""
 
@@ -300,6 +307,7 @@ class AccessSpec(ApiStruct, frozen=True):
     limits: Mapping[str, object] = {}
     quotas: Sequence[Quota] = ()
     default_quota_bytes: int | None = None
+    history_starts: Sequence[HistoryStart] = ()
     cors_origins: Sequence[str] = ()
 
     @property
@@ -537,10 +545,11 @@ class Resource(PartialResource):
 
     @property
     def access_secret_names(self) -> list[str]:
-        """The names of the store's own Secrets, and of the Secrets in `spec.access` and `spec.tls`."""
+        """The names of the store's own Secrets, of those in `spec.access` and `spec.tls`, and of the topic's keys."""
         tokens = (source.name for user in self.spec.access.users for source in user.token_secret_refs)
         generated = (user.secret_name for user in self.spec.access.users if user.secret_name)
-        return sorted({*self.identity.secret_names, *tokens, *generated, *self.spec.tls.secret_names})
+        mounted = (*self.spec.tls.secret_names, *self.encryption_secret_names)
+        return sorted({*self.identity.secret_names, *tokens, *generated, *mounted})
 
     def after_write(self, written: JsonObject | None) -> Self:
         """Return this resource with the status, finalizers and version from the API server's response to a write.

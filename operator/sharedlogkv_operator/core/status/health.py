@@ -26,6 +26,7 @@ from sharedlogkv_operator.core.backup.backups import judge_backups
 from sharedlogkv_operator.core.children.rollout import describe_troubles, find_rollout
 from sharedlogkv_operator.core.model.backup_status import parse_backup_status, parse_restore_status
 from sharedlogkv_operator.core.model.conditions import (
+    ENCRYPTION_LIMITED,
     FALSE,
     TOPIC_USABLE,
     TRUE,
@@ -108,7 +109,7 @@ def _add_next_step(
         return Condition("Ready", FALSE, rescue.reason.value, rescue.message + troubles + problem)
     if last_copy is None:
         return ready
-    if ready.reason in (Reason.TOPIC_LOST.value, Reason.TOPIC_REPLACED.value):
+    if ready.reason in (Reason.TOPIC_LOST.value, Reason.TOPIC_REPLACED.value, Reason.ENCRYPTION_KEY_MISSING.value):
         return replace(ready, message=f"{last_copy.message}. The cause: {ready.message}")
     # A stalled rollout advises to resume the Deployment, which would end the pods.
     if ready.status is TRUE or (ready.status is FALSE and Reason(ready.reason) in _POD_CHANGES):
@@ -140,9 +141,19 @@ def _is_brief_api_failure(outcome: Outcome, ready: Condition, previous: Previous
 
 def _ready(outcome: Outcome, topic: Finding, previous: Previous) -> Condition:
     ready = _judge_readiness(outcome, topic, previous)
+    if ready.status is TRUE and (encryption := outcome.notices.get(ENCRYPTION_LIMITED)) is not None:
+        ready = _add_pending_encryption(ready, encryption)
     if outcome.pending_upgrade is ROLLOUT_HELD and ready.reason != ROLLOUT_HELD.reason.value:
         return replace(ready, message=f"{ready.message}. Also: {ROLLOUT_HELD.message}")
     return ready
+
+
+def _add_pending_encryption(ready: Condition, encryption: Finding) -> Condition:
+    """Return `Ready` of a healthy store. The wait for a rescue may be long, so it must fail no upgrade or pipeline."""
+    if encryption.reason is not Reason.NEW_TOPIC_NEEDED:
+        return encryption.to_condition("Ready", FALSE)
+    reason = encryption.reason.value if ready.reason == Reason.SERVING.value else ready.reason
+    return replace(ready, reason=reason, message=f"{ready.message}; {encryption.message}")
 
 
 def _judge_readiness(outcome: Outcome, topic: Finding, previous: Previous) -> Condition:
@@ -152,7 +163,9 @@ def _judge_readiness(outcome: Outcome, topic: Finding, previous: Previous) -> Co
         return Finding(topic.reason, ". Also: ".join([topic.message, *problems])).to_condition("Ready", FALSE)
     is_plan_pending = outcome.problem is not None and outcome.problem.reason in (Reason.PAUSED, Reason.PLANNING)
     problem = None if is_plan_pending and outcome.client_problem else outcome.problem
-    for finding in (problem, topic, outcome.access, outcome.client_problem):
+    encryption = outcome.notices.get(ENCRYPTION_LIMITED)
+    key_problem = encryption if encryption is not None and encryption.reason in STALLED else None
+    for finding in (problem, topic, key_problem, outcome.access, outcome.client_problem):
         if finding is not None and finding.reason not in TOPIC_USABLE | NOT_OBSERVED:
             return finding.to_condition("Ready", FALSE)
     if outcome.problem is not None or replicas is None:

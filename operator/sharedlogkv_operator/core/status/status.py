@@ -37,6 +37,7 @@ KEPT_FIELDS: Final = (
     "endpoint",
     "etcdEndpoint",
     "topic",
+    "encryption",
     "progress",
     "replicas",
     "readyReplicas",
@@ -87,6 +88,7 @@ def build_status(
         "conditions": [*(_build_condition(condition, resource, now) for condition in conditions), *foreign],
     }
     if isinstance(resource, Resource):
+        status = add_encryption(status, resource)
         status["endpoint"] = build_endpoint(resource)
         status.pop("etcdEndpoint", None)
         if (etcd_endpoint := build_etcd_endpoint(resource)) is not None:
@@ -113,6 +115,12 @@ def build_status(
     if outcome.plan is not None:
         status["plan"] = [shorten(change, MAX_PLAN_ITEM_LENGTH) for change in outcome.plan[:MAX_PLAN_ITEMS]]
     return status
+
+
+def add_encryption(status: JsonObject, resource: Resource) -> dict[str, object]:
+    """Return the status with the encryption that is in force. A plain store has no such field."""
+    others = {name: value for name, value in status.items() if name != "encryption"}
+    return others if resource.encryption is None else {**others, "encryption": resource.encryption.to_json()}
 
 
 def _update_backup_fields(status: dict[str, object], resource: Resource, outcome: Outcome) -> None:

@@ -5,6 +5,8 @@
 | answers | it says so, or it has a map and Kafka has lost the topic or its beginning |
 | does not answer | it had the last copy before, or Kafka has lost the topic or its beginning |
 
+A pod also counts while it may have the only copy of an encryption key; see `core.topic.encryption`.
+
 The result is part of the binding. So it outlives a restart of the operator, and ends with a new binding.
 """
 
@@ -81,10 +83,14 @@ def describe_last_copy(resource: Resource, last_copy: LastCopy, *, is_paused: bo
     command = format_rescue_command(identity)
     if resource.spec.write_mode is WriteMode.READ_ONLY:
         command = f"kubectl slkv backup {identity.name} FILE --consistency eventual -n {identity.namespace}"
+    cause, copy, remedy = parse_cause(last_copy), "some data", "To save the data,"
+    if cause is Reason.ENCRYPTION_KEY_MISSING:
+        copy = "an encryption key"
+        remedy = "Put the key back into the Secret. If it is lost, name a new key in spec.encryption, and"
     return Finding(
-        parse_cause(last_copy),
-        f"{', '.join(last_copy.pods) or 'the pods'} may have the only copy of some data. Do not restart the pods. The "
-        f"operator {guard}.{backup} To save the data, run: {command}",
+        cause,
+        f"{', '.join(last_copy.pods) or 'the pods'} may have the only copy of {copy}. Do not restart the pods. The "
+        f"operator {guard}.{backup} {remedy} run: {command}",
     )
 
 
@@ -102,7 +108,22 @@ def _find_causes(resource: Resource, outcome: Outcome, binding: TopicBinding, re
         # A person has accepted a lost beginning. Until the rollout has ended, only a further loss counts.
         damaged = {name for name, report in replicas.maps.items() if Reason.LOG_DAMAGED in report.warnings}
         pods = [pod for pod in pods if pod.is_ready and pod.name in damaged and has_current_first_offset(pod, binding)]
-    return {pod.name: cause for pod in pods if (cause := _judge_pod(pod, replicas, loss, known)) is not None}
+    causes = {pod.name: cause for pod in pods if (cause := _judge_pod(pod, replicas, loss, known)) is not None}
+    return _add_key_holders(resource, outcome, replicas, causes)
+
+
+def _add_key_holders(
+    resource: Resource, outcome: Outcome, replicas: Replicas, causes: dict[str, Reason]
+) -> dict[str, Reason]:
+    """Return the causes with the pods that keep a key. A key that is only missing in a former Secret holds no pod."""
+    missing, holders = Reason.ENCRYPTION_KEY_MISSING, outcome.key_holders
+    if holders is None:
+        known = outcome.binding.last_copy if outcome.binding else None
+        holders = frozenset(known.pods if known and parse_cause(known) is missing else ())
+    secret = resource.encryption and resource.encryption.secret_name
+    former = {pod.name for pod in replicas.pods if pod.encryption and pod.encryption.secret_name != secret}
+    others = {pod: cause for pod, cause in causes.items() if cause is not missing or pod not in former}
+    return dict.fromkeys(holders, missing) | others
 
 
 def _judge_pod(pod: PodView, replicas: Replicas, loss: Reason | None, known: LastCopy | None) -> Reason | None:
