@@ -48,6 +48,7 @@ from sharedlogkv_replica.http_api.routes import DataHandler
 from sharedlogkv_replica.http_server.server import HttpServer
 from sharedlogkv_replica.http_server.server_state import ServerState
 from sharedlogkv_replica.log.base import SharedLog
+from sharedlogkv_replica.log.keyring import Keyring
 from sharedlogkv_replica.log.open import name_log, open_log
 from sharedlogkv_replica.metrics import Metrics, PeerCollector
 from sharedlogkv_replica.peers.address import complete_address, is_wildcard, own_address, parse_address
@@ -127,7 +128,7 @@ class App:
         """
         self._config = config
         self._reloader = FileReloader()
-        self._log = log or open_log(
+        log = log or open_log(
             config.log,
             expected_id=config.topic_id,
             security=config.kafka_security,
@@ -136,7 +137,9 @@ class App:
             declared_config=config.kafka_declared_config,
             writes=config.write_mode is not WriteMode.READ_ONLY,
             value_limit_bytes=config.value_limit_bytes,
+            is_encrypted=config.encryption_key is not None,
         )
+        self._log = _encrypt_if_configured(log, config)
         self.peer_endpoint = self._build_peer_endpoint(config)
         meter = meter or ProcessMeter()
         plan = plan or plan_memory(
@@ -424,6 +427,8 @@ class App:
     async def _run_parts(self) -> None:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._reloader.run(), name="file reloader")
+            if self._log.keyring is not None:
+                tasks.create_task(self._log.keyring.run(), name="keyring")
             tasks.create_task(self._shortage_limiter.run(self._follow_budget), name="shortage limiter")
             tasks.create_task(measure_loop_lag(self._note_loop_lag), name="loop lag")
             if self.etcd is not None and self.peers is not None and self.replica.url_announcer is not None:
@@ -482,6 +487,15 @@ def _build_client_transfers(budget: MemoryBudget, guard: Guard) -> Transfers:
     transfers.read_limiter.find_limit = lambda tenant: guard.policy.limits_of(tenant).read_bytes_per_second
     guard.policy_listeners.append(transfers.read_limiter.follow_policy)
     return transfers
+
+
+def _encrypt_if_configured(log: SharedLog, config: Config) -> SharedLog:
+    if config.encryption_keys_dir is None or config.encryption_key is None:
+        return log
+    from sharedlogkv_replica.log.encrypted.log import EncryptedLog  # noqa: PLC0415 # a plain store starts sooner
+
+    keyring = Keyring(config.encryption_keys_dir, config.encryption_key)
+    return EncryptedLog(log, keyring, writes=config.write_mode is not WriteMode.READ_ONLY)
 
 
 def _leader_settings(config: Config, jitter: float) -> LeaderSettings | None:

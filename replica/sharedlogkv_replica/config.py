@@ -96,6 +96,12 @@ def _client_id(text: str) -> str:
     return text.strip()
 
 
+def _key_name(text: str) -> str | None:
+    if not re.fullmatch(r"[-._a-zA-Z0-9]{0,253}", text.strip()):  # the text may be the key itself, so it is not shown
+        raise ConfigError("--encryption-key must be the name of a file in --encryption-keys-dir, such as 2027")
+    return text.strip() or None
+
+
 def _mechanism(text: str) -> str | None:
     return parse_word(text, MECHANISMS) if text else None
 
@@ -147,6 +153,13 @@ class Config:
         in_range(parse_integer, minimum=0, maximum=MAX_LOST_REVISION),
         "highest revision that clients may know from a lost log; the store skips it once",
     )
+    encryption_keys_dir: Path | None = declare(
+        "",
+        _file,
+        "folder with a file for each key of an encrypted log: 32 random bytes in base64. An empty log becomes "
+        "encrypted, and a plain one is refused (default: the log is plain)",
+    )
+    encryption_key: str | None = declare("", _key_name, "name of the file whose key encrypts new records")
     owner: str = declare(
         "", str, "owner of the store, for example <cluster>/<namespace>/<name>; a topic of another owner is not written"
     )
@@ -401,9 +414,9 @@ def _describe_problem(problem: Problem) -> str:
     return f"{name} is {problem.text!r}: {problem.error}"
 
 
-def _find_incomplete_tls(values: Mapping[str, Any]) -> Iterator[str]:
-    """Yield a problem for each port with only some of its TLS settings. It must not fall back to plain text."""
-    for prefix in ("tls_", "internal_tls_"):
+def _find_incomplete_groups(values: Mapping[str, Any]) -> Iterator[str]:
+    """Yield a problem for each port or log with only some of its keys' settings. It must not stay plain."""
+    for prefix in ("tls_", "internal_tls_", "encryption_"):
         group = [setting for setting in SETTINGS if setting.field.startswith(prefix)]
         given = [setting.flag for setting in group if values.get(setting.field)]
         missing = [setting.flag for setting in group if setting.flag not in (*given, "--tls-client-ca-file")]
@@ -482,7 +495,7 @@ def parse_config(arguments: Sequence[str], environment: Mapping[str, str]) -> Co
         ConsistencyLevel.LINEARIZABLE,
     ):
         problems.append("--default-consistency can't be linearizable with --write-mode ReadOnly: it may have to append")
-    problems.extend(_find_incomplete_tls(values))
+    problems.extend(_find_incomplete_groups(values))
     problems.extend(_find_etcd_problems(values))
     problems.extend(_find_second_logins(values))
     if problems:

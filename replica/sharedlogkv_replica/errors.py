@@ -204,7 +204,7 @@ class StoreFull(ReplicaError):
 class QuotaExceeded(StoreFull):
     """The write would exceed a quota (`core/writes/quota_ledger.py`). Nothing was written.
 
-    The text reveals the use of `keys`, a range. By default this range is empty, as for a user's own leases.
+    The text reveals the use of `keys`, a range. By default this range is empty.
     """
 
     def __init__(self, message: str, keys: tuple[bytes, bytes | None] = (b"", b"")) -> None:
@@ -214,6 +214,18 @@ class QuotaExceeded(StoreFull):
 
 class LogRefused(ReplicaError):
     """The log refuses permanently: the topic is missing or unsuitable, or permissions are missing. Do not retry."""
+
+
+class EncryptionKeyMissing(LogRefused):
+    """The log needs a key that is not loaded, or the key for new records is missing."""
+
+
+class TopicNotEncrypted(LogRefused):
+    """The replica has keys, but the log is plain."""
+
+
+class TopicEncrypted(LogRefused):
+    """The log is encrypted, but the replica has no keys."""
 
 
 class LogUnavailable(ReplicaError):

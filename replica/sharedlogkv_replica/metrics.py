@@ -1,7 +1,7 @@
 """Prometheus metrics of `/metrics`.
 
 `METRICS` has one line for each metric: its type, its name without the prefix `slkv_replica_`, its labels, and its help
-text. One function for each group of metrics reads the values.
+text. `ETCD_METRICS` have no prefix. One function for each group of metrics reads the values.
 
 The values come from plain counters of the other modules, at each scrape. So the code that counts does not depend on
 Prometheus.
@@ -144,6 +144,7 @@ counter log_failed_fence_tests: Failed tests whether the log refuses the batches
 counter log_write_outages: Times that writing to the log began to fail.
 counter log_read_batches: Batches read from the log.
 counter log_read_records: Records read from the log.
+counter log_forged_records: Records of an encrypted topic left out because they are not authentic.
 counter log_undecodable_records: Records skipped because they could not be decoded.
 counter log_deleted_unread_offsets: Offsets skipped because their records were deleted before the replica read them.
 counter log_quota_throttled_reads: Fetches after which Kafka has demanded a pause, because a quota was exceeded.
@@ -183,9 +184,20 @@ histogram write_duration_seconds: Time from the complete request of a write to i
 histogram read_wait_duration_seconds: Time from the request to the response, of reads that had to wait.
 """
 
+ETCD_METRICS: Final = """
+gauge etcd_server_has_leader: 1 if the replica is ready, and has heard of a leader within three leases.
+gauge etcd_server_is_leader: 1 while this replica leads.
+counter etcd_server_leader_changes_seen{replica}: etcd's name for `slkv_replica_leader_changes_total`.
+gauge etcd_mvcc_db_total_size_in_bytes: etcd's name for `slkv_replica_size_bytes`.
+gauge etcd_mvcc_db_total_size_in_use_in_bytes: The same size, because a store has no fragmentation.
+gauge etcd_server_quota_backend_bytes: etcd's name for `slkv_replica_max_bytes`.
+"""
+"""The series of etcd that have a true counterpart. Only a replica with etcd's API has them."""
+
 DECLARATIONS: Final = {
-    name: (f"slkv_replica_{name}", kind, labels.split(",") if labels else [], text)
-    for kind, name, labels, text in re.findall(r"(\w+) (\w+)(?:\{(.*)\})?: (.*)", METRICS)
+    name: (prefix + name, kind, labels.split(",") if labels else [], text)
+    for prefix, table in (("slkv_replica_", METRICS), ("", ETCD_METRICS))
+    for kind, name, labels, text in re.findall(r"(\w+) (\w+)(?:\{(.*)\})?: (.*)", table)
 }
 """The full name, the type, the labels and the help text of each metric, by its short name."""
 
@@ -335,6 +347,30 @@ def _read_etcd(methods: Collection[Method], service: ServiceCounters) -> dict[st
     return {"etcd_calls": calls, "etcd_keepalives": service.keepalives}
 
 
+def _read_etcd_names(replica: Replica) -> dict[str, Value]:
+    """Return `ETCD_METRICS`, so that a start, a restore and scaling raise none of the alerts of etcd's mixin.
+
+    A map that is being filled has no size, because the mixin would extrapolate its growth. The mixin also takes the
+    maximum of the members' counts of leader changes. If the oldest replica left, this maximum would fall, which looks
+    like a restart and many new changes. The label `replica` keeps the counts apart.
+    """
+    readiness, store = replica.readiness, replica.store
+    if replica.leader_mode is None or readiness.reason in (Reason.STARTING, Reason.REPLAYING):
+        return {}
+    values: dict[str, Value] = {
+        "etcd_server_has_leader": readiness.ready and replica.has_leader(),
+        "etcd_server_is_leader": replica.leader_view.role is Role.LEADER,
+    }
+    if readiness.ready and not replica.state.is_restoring:
+        values |= {
+            "etcd_server_leader_changes_seen": {replica.name: replica.leader_mode.election_driver.leader_changes},
+            "etcd_mvcc_db_total_size_in_bytes": store.size_bytes,
+            "etcd_mvcc_db_total_size_in_use_in_bytes": store.size_bytes,
+            "etcd_server_quota_backend_bytes": store.max_bytes,
+        }
+    return values
+
+
 def _read_tls(servers: Collection[TlsServer]) -> dict[str, Value]:
     """Return the metrics of the ports with TLS."""
     starts = {server.port_name: server.certificate.not_valid_before_utc.timestamp() for server in servers}
@@ -432,7 +468,7 @@ class Metrics:
         if self._peers is not None:
             values |= self._peers.read()
         if self._etcd_methods:
-            values |= _read_etcd(self._etcd_methods, self._service)
+            values |= _read_etcd(self._etcd_methods, self._service) | _read_etcd_names(self._replica)
         return _build_metrics(values)
 
     def exposition(self) -> bytes:

@@ -24,6 +24,10 @@ from sharedlogkv_replica.errors import InvalidKey, ReservedKey
 
 EXTENSION_PREFIX: Final = b"\x00Slkv/"
 
+PREAMBLE_PREFIX: Final = b"\x00Slkv/encryption/"
+ENCRYPTED_PREFIX: Final = b"\x00Slkv/e/"
+"""The keys of an encrypted log's first record, and of its encrypted records (`log/encrypted/`)."""
+
 _RESERVED: Final = re.compile(rb"\x00(?:[A-Z](?:[\s!-~]?|[\s!-~]{3,})|P[-+\s0-9]{2})")
 _OWN_LETTER_KEYS: Final = frozenset({b"\0B", b"\0L", b"\0N", b"\0S", b"\0T", b"\0U"})
 _LEASE_KEY: Final = re.compile(rb"\x00E[0-9a-f]{%d}" % LEASE_ID_DIGITS)

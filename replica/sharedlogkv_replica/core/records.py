@@ -1,7 +1,7 @@
 """Records of the log.
 
-All layers use these types, so this module imports none of them. The topic stays plain, so that any Kafka tool can read
-it:
+All layers use these types, so this module imports none of them. Any Kafka tool can read the topic, unless
+`log/encrypted/` wraps it:
 
 | in the topic | meaning |
 |---|---|

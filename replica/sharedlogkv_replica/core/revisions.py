@@ -49,6 +49,7 @@ from sharedlogkv_replica.core.control_records import (
     Resignation,
     decode_control_record,
 )
+from sharedlogkv_replica.core.keys import PREAMBLE_PREFIX
 from sharedlogkv_replica.core.records import (
     LEASE_ID_DIGITS,
     NO_LEASE,
@@ -187,6 +188,8 @@ class RevisionTracker:
         self.revision = Revision(0)
         self.leader_offset: Offset | None = None
         self.has_batch = False
+        self._own_end = 0  # the log has only the store's own records below this position, without a gap
+        self._preamble_records = 0  # among them
 
     @property
     def is_numbered_by_leader(self) -> bool:
@@ -205,6 +208,9 @@ class RevisionTracker:
         """
         control: list[tuple[Offset, ControlRecord]] = []
         for offset, key, value, _ in reserved:
+            if offset == self._own_end:
+                self._own_end += 1
+                self._preamble_records += key == PREAMBLE_PREFIX
             known = headers.get(value) if headers and value and key == BATCH_HEADER_KEY else None
             record = decode_control_record(key or b"", value) if known is None else known
             if record is None:
@@ -216,10 +222,18 @@ class RevisionTracker:
                 self.revision = record.revision
                 self.has_batch = True
             elif isinstance(record, (Claim, Resignation)) and not self.has_batch:
-                self.revision = Revision(max(1, offset))
+                self.revision = Revision(max(1, self._count_offsets(offset)))
             elif isinstance(record, OffsetNumbering):
                 self.leader_offset = None
                 self.has_batch = False
         if self.leader_offset is None:
-            self.revision = Revision(position)
+            self.revision = Revision(self._count_offsets(position))
         return control
+
+    def _count_offsets(self, position: int) -> int:
+        """Return the number of offsets below `position`.
+
+        Until the first key, the preamble of an encrypted log does not count. So every new store begins with etcd's
+        first revision.
+        """
+        return position - self._preamble_records if position <= self._own_end else position

@@ -25,17 +25,18 @@ A replica that writes without a claim calls `check_fence()` first.
 
 import asyncio
 from abc import ABC, abstractmethod
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Sequence
 from contextlib import aclosing, asynccontextmanager
 from dataclasses import dataclass
 from typing import Final
 
 from sharedlogkv.kafka.tokens import Outage
-from sharedlogkv_replica.core.records import START, Batch, Entry, Offset, Position, entry_bound_bytes
+from sharedlogkv_replica.core.records import START, Batch, Entry, LogRecord, Offset, Position, entry_bound_bytes
 from sharedlogkv_replica.errors import LogTruncated, LogUnavailable, RecordTooLarge, ReplicaError
 from sharedlogkv_replica.log.continuity import Continuity
 from sharedlogkv_replica.log.counters import FAILURES, LogCounters, outcome_of
 from sharedlogkv_replica.log.fenced_writer import FencedWriter
+from sharedlogkv_replica.log.keyring import Keyring
 from sharedlogkv_replica.log.own_batches import OwnBatches
 from sharedlogkv_replica.log.standby_pace import StandbyPace
 from sharedlogkv_replica.log.throttle import Throttle
@@ -58,13 +59,14 @@ class LogDescription:
     Attributes:
         log_id: the id that the log got at its creation.
         batch_limit_bytes: the largest batch that the log accepts, framing included. A batch is never too large if its
-            `batch_bound_bytes` is at most this limit.
+            `batch_bound_bytes`, with the growth of its records, is at most this limit.
         tombstone_seconds: time for which a deletion stays readable after compaction could have removed it
             (`delete.retention.ms`). A replay that takes longer may resurrect a deleted key.
         compaction_lag_seconds: time for which every record stays readable, even if a later record has the same key
             (`min.compaction.lag.ms`).
         has_clock: True if the log sets the timestamps of its records. False if the writers do.
         copy_id: tells the log from its copies, if these have the same `log_id`. Otherwise it is empty.
+        record_growth_bytes: upper bound of the bytes that encryption adds to each record.
     """
 
     log_id: str
@@ -73,6 +75,7 @@ class LogDescription:
     compaction_lag_seconds: float
     has_clock: bool = True
     copy_id: str = ""
+    record_growth_bytes: int = 0
 
 
 def batch_bound_bytes(entries: Sequence[Entry]) -> int:
@@ -113,6 +116,7 @@ class SharedLog(ABC):
         throttle: the pause that a quota demands. `append` does not wait for it, so the caller must hold back writes.
         own_batches: the batches that a leader applies by itself. `read` may yield them a little later.
         standby_pace: tells when `read` may yield any records a little later.
+        keyring: the keys of an encrypted log; None for a plain one.
     """
 
     def __init__(self, name: str, *, expected_id: str | None, query_timeout_seconds: float | None) -> None:
@@ -120,6 +124,7 @@ class SharedLog(ABC):
         self.throttle = Throttle()
         self.own_batches = OwnBatches()
         self.standby_pace = StandbyPace()
+        self.keyring: Keyring | None = None
         self._continuity = Continuity(name, expected_id=expected_id)
         self._query_timeout_seconds = query_timeout_seconds
         self._closed = False
@@ -220,6 +225,13 @@ class SharedLog(ABC):
                 position = beginning
                 yield Batch([], position, 0)
             after_record = position
+
+    def note_snapshot(self, own_records: Iterable[LogRecord]) -> None:  # noqa: B027 # a plain log needs none of them
+        """Note the store's own records from a peer's snapshot, which `read` will not pass.
+
+        Raises:
+            EncryptionKeyMissing: they announce a key that is not loaded.
+        """
 
     async def beginning(self) -> Position:
         """Return the log's first offset. Compaction does not raise it. Raises the errors of `end`."""

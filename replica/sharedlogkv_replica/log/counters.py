@@ -53,6 +53,7 @@ class LogCounters:
         read_batches: batches handed to the consumer of `read`.
         read_records: records in those batches.
         undecodable_records: records that were skipped because they could not be decoded.
+        forged_records: records of an encrypted log that were left out because they are not authentic.
         deleted_unread_offsets: offsets that were skipped because their records were deleted before they were read.
         quota_throttled_reads: answers to the reader in which the broker has named a pause, because of a quota.
         read_errors: faults after which the reader has tried again.
@@ -77,6 +78,7 @@ class LogCounters:
     read_batches: int = 0
     read_records: int = 0
     undecodable_records: int = 0
+    forged_records: int = 0
     deleted_unread_offsets: int = 0
     quota_throttled_reads: int = 0
     read_errors: int = 0

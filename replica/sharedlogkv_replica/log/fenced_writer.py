@@ -148,6 +148,10 @@ class FencedWriter:
         self._closed = False
         self.appended_ms = 0
 
+    def wrap_appends(self, wrap: Callable[[AppendBatch], AppendBatch]) -> None:
+        """Pass all batches through the function that `wrap` returns. Call it before the first claim."""
+        self._append_batch = wrap(self._append_batch)
+
     async def wait_until_connected(self) -> None:
         """Return once the connections for a claim were opened, or have failed to open. It does not wait again later."""
         if self._wait_until_connected is not None:

@@ -64,6 +64,7 @@ def open_log(
     value_limit_bytes: int = 0,
     declared_config: Mapping[str, str] | None = None,
     writes: bool = True,
+    is_encrypted: bool = False,
 ) -> SharedLog:
     """Return a handle on the log that `url` names. It does not connect before its `open()`.
 
@@ -78,12 +79,13 @@ def open_log(
         value_limit_bytes: a file or memory log accepts batches of twice this size. A topic has its own limit.
         declared_config: the values of settings that Kafka does not report. Other logs ignore it.
         writes: False if the store is only read, so that Kafka need not report the settings of a writer.
+        is_encrypted: doubles the batches of a file or memory log, so that the same transactions fit.
 
     Raises:
         ConfigError: the URL names no log, or `security` does not fit the brokers.
     """
     url = complete_log_url(url)
-    batch_limit_bytes = max(LOCAL_BATCH_LIMIT_BYTES, 2 * value_limit_bytes)
+    batch_limit_bytes = max(LOCAL_BATCH_LIMIT_BYTES, 2 * value_limit_bytes) * (2 if is_encrypted else 1)
     if url == "memory:":
         partition = MemoryPartition(
             batch_limit_bytes=batch_limit_bytes, compaction_lag_seconds=MEMORY_COMPACTION_LAG_SECONDS

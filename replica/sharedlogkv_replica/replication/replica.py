@@ -15,8 +15,7 @@ from sharedlogkv_replica.core.health.readiness import Readiness, Reason
 from sharedlogkv_replica.core.leadership.leader_view import LeaderView
 from sharedlogkv_replica.core.leadership.ownership import OwnershipTracker
 from sharedlogkv_replica.core.reads.completeness import MIN_COMPACTION_LAG_SECONDS
-from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, RECORD_OVERHEAD_BYTES, START, Offset, Position, Revision
-from sharedlogkv_replica.core.revisions import REV_LIMIT_BYTES
+from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, START, Offset, Position, Revision
 from sharedlogkv_replica.core.storage.store import Store
 from sharedlogkv_replica.core.writes.branch_rules import request_limit_bytes
 from sharedlogkv_replica.core.writes.idempotency import SEEDS, IdempotencyWindow
@@ -180,13 +179,15 @@ class Replica:
 
     def _use_log_settings(self, description: LogDescription) -> None:
         """Use the log's own limits, so that this replica refuses a value that the broker would refuse."""
-        room = max(0, description.batch_limit_bytes - VALUE_OVERHEAD_BYTES)
+        growth_bytes = 2 * description.record_growth_bytes  # of the value's record, and of the batch header
+        room = max(0, description.batch_limit_bytes - VALUE_OVERHEAD_BYTES - growth_bytes)
         self.value_limit_bytes = min(self._settings.value_limit_bytes, room)
         window_seconds = min(description.compaction_lag_seconds, self._settings.idempotency_seconds or math.inf)
         self.window.window_ms = max(window_seconds, MIN_WINDOW_SECONDS) * 1000
         self.window.compaction_lag_ms = description.compaction_lag_seconds * 1000
         if self.committer is not None:
             self.committer.queue.batch_limit_bytes = description.batch_limit_bytes
+            self.committer.queue.record_growth_bytes = description.record_growth_bytes
         keeps_every_change = description.compaction_lag_seconds >= MIN_COMPACTION_LAG_SECONDS
         if keeps_every_change and not self.history.has_every_change and self.state.has_map:
             if self.state.completeness.gapless_from > START:  # the history may have merged revisions
@@ -246,7 +247,8 @@ class Replica:
         limit_bytes = request_limit_bytes(self.value_limit_bytes) + KEY_LIMIT_BYTES
         if self.committer is None:
             return limit_bytes
-        return min(limit_bytes, self.committer.queue.batch_room_bytes - RECORD_OVERHEAD_BYTES - REV_LIMIT_BYTES)
+        queue = self.committer.queue
+        return min(limit_bytes, queue.batch_room_bytes - queue.bound_bytes(b"", None))
 
     async def run(self) -> None:
         """Run all parts until cancelled. An exception is a bug, and must end the process."""

@@ -22,6 +22,12 @@ class Reason(enum.Enum):
     LOG_REFUSED = "LogRefused"
     """Not ready: the log does not exist, has no topic id, has unsuitable or unreported settings, or denies access. The
     message has the log's own error. Correct the topic or its ACLs."""
+    ENCRYPTION_KEY_MISSING = "EncryptionKeyMissing"
+    """Not ready: the topic needs a key that the replica lacks. Add the key; no restart is needed."""
+    TOPIC_NOT_ENCRYPTED = "TopicNotEncrypted"
+    """Not ready: the replica has encryption keys, but the topic is plain."""
+    TOPIC_ENCRYPTED = "TopicEncrypted"
+    """Not ready: the topic is encrypted, but the replica was started without keys."""
     LOG_REPLACED = "LogReplaced"
     """Not ready: another topic has this name, and the replica has no map of its own topic. This lasts until the
     original topic is back, or a person accepts the loss."""

@@ -65,7 +65,9 @@ class PlannedChange(NamedTuple):
     is_done: bool
 
 
-def plan_account_change(accounts: Accounts, change: AccountChange, *, room_bytes: int) -> PlannedChange:
+def plan_account_change(
+    accounts: Accounts, change: AccountChange, *, room_bytes: int, record_growth_bytes: int = 0
+) -> PlannedChange:
     """Plan `change` for an empty batch with this much room. `accounts` stay as they are.
 
     Raises:
@@ -73,7 +75,7 @@ def plan_account_change(accounts: Accounts, change: AccountChange, *, room_bytes
         InvalidAccount: a name or a range is not valid, or a limit is exceeded.
         TransactionTooLarge: the records fit no batch.
     """
-    planner = _AccountPlanner(accounts, room_bytes)
+    planner = _AccountPlanner(accounts, room_bytes, record_growth_bytes)
     planner.run(change)
     entries = planner.entries
     in_doubt = accounts.is_in_doubt and not isinstance(change, EnableAuth | DisableAuth)
@@ -81,19 +83,20 @@ def plan_account_change(accounts: Accounts, change: AccountChange, *, room_bytes
     if entries or state != accounts.state:
         takes_revision = not isinstance(change, EnableAuth)  # as in etcd
         entries.append(encode_auth_state(replace(state, revision=accounts.revision + takes_revision)))
-    if sum(record_bound_bytes(entry.key, entry.value) for entry in entries) > room_bytes:
+    if sum(record_bound_bytes(entry.key, entry.value) + record_growth_bytes for entry in entries) > room_bytes:
         raise errors.TransactionTooLarge(f"the users and roles take more than the {room_bytes} bytes of a batch")
     return PlannedChange(entries, planner.is_done)
 
 
 @final
 class _AccountPlanner:
-    def __init__(self, accounts: Accounts, room_bytes: int) -> None:
+    def __init__(self, accounts: Accounts, room_bytes: int, record_growth_bytes: int) -> None:
         self.entries: list[Entry] = []
         self.is_enabled = accounts.is_enabled
         self.is_done = True
         self._accounts = accounts
         self._room_bytes = room_bytes
+        self._record_growth_bytes = record_growth_bytes
         self._revision = accounts.revision + 1
 
     def run(self, change: AccountChange) -> None:
@@ -217,7 +220,7 @@ class _AccountPlanner:
         free_bytes = self._room_bytes - _LAST_RECORDS_BYTES - len(msgspec.json.encode(self._accounts.state.skips))
         for user in sorted(user for user, found in self._accounts.users.items() if name in found.roles):
             entry = self._encode_without_role(user, name)
-            free_bytes -= record_bound_bytes(entry.key, entry.value)
+            free_bytes -= record_bound_bytes(entry.key, entry.value) + self._record_growth_bytes
             if self.entries and (free_bytes < 0 or len(self.entries) >= _USERS_AT_ONCE):
                 self.is_done = False
                 return

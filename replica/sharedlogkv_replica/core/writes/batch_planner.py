@@ -46,7 +46,7 @@ from sharedlogkv_replica.core.lease.lease_records import LEASE_KEY_PREFIX, Lease
 from sharedlogkv_replica.core.reads.compares import SCAN_LIMIT_KEYS
 from sharedlogkv_replica.core.reads.ranges import check_revision
 from sharedlogkv_replica.core.records import ORIGIN_LIMIT_BYTES, Entry, LeaseId, Position, Revision
-from sharedlogkv_replica.core.revisions import FOREIGN_REV, build_rev, lease_of, record_bound_bytes, revision_of
+from sharedlogkv_replica.core.revisions import FOREIGN_REV, build_rev, lease_of, revision_of
 from sharedlogkv_replica.core.storage.store import Store, Versioned
 from sharedlogkv_replica.core.writes.account_changes import AccountChange
 from sharedlogkv_replica.core.writes.account_planner import plan_account_change
@@ -134,6 +134,7 @@ class BatchPlanner:
         restore: the newest record about a restore; None if there is none.
         accounts: the users and roles of the map; None if there are none.
         records_users: False if the records name no user.
+        record_growth_bytes: see `Draft`.
 
     Attributes:
         entries: the records to append.
@@ -153,8 +154,11 @@ class BatchPlanner:
         restore: Restore | None = None,
         accounts: Accounts | None = None,
         records_users: bool = True,
+        record_growth_bytes: int = 0,
     ) -> None:
-        self._draft = Draft(store, Revision(compact_revision))
+        self._draft = Draft(store, Revision(compact_revision), record_growth_bytes)
+        if self._draft.quota_ledger is not None and (restore is None or restore.is_finished):
+            store.quota_users.place_leases()
         self._accounts = accounts or Accounts()
         self._writer = RecordWriter(
             self._draft,
@@ -249,7 +253,7 @@ class BatchPlanner:
             if draft.leases_that_lost_keys:
                 self._end_leases_without_keys()
             if draft.quota_ledger is not None:
-                draft.quota_ledger.check()
+                draft.quota_ledger.check(transaction.user)
             self._check_limits(size_before, may_exceed=not draft.creates_key_or_lease)
         except ReplicaError:
             draft.undo()
@@ -294,7 +298,9 @@ class BatchPlanner:
         """Plan a change of users or roles as `add` does. It is the first transaction of its batch."""
         if not self.is_empty:
             return None
-        planned = plan_account_change(self._accounts, change, room_bytes=self._room_bytes)
+        planned = plan_account_change(
+            self._accounts, change, room_bytes=self._room_bytes, record_growth_bytes=self._draft.record_growth_bytes
+        )
         for entry in planned.entries:
             self._draft.append(entry)
         return TransactionResult(self.revision, planned.is_done, (), bool(self.entries))
@@ -362,7 +368,7 @@ class BatchPlanner:
 
     def _run_on_lease(self, operation: LeaseOperation, transaction: Transaction) -> LeaseState | None:
         if isinstance(operation, GrantLease):
-            self._grant(operation.lease, Lease(operation.ttl_seconds, transaction.user, ends_when_empty=False))
+            self._grant(operation.lease, operation.ttl_seconds, transaction.user, None)
         elif isinstance(operation, KeepLeaseAlive):
             return self._keep_alive(operation.lease, transaction)
         elif isinstance(operation, DescribeLease):
@@ -386,15 +392,15 @@ class BatchPlanner:
     def _put(self, put: Put, transaction: Transaction) -> None:
         lease_id = put.lease
         if lease_id and put.ttl_seconds:
-            self._grant(lease_id, Lease(put.ttl_seconds, transaction.user, ends_when_empty=True))
+            self._grant(lease_id, put.ttl_seconds, transaction.user, put.key)
         elif lease_id:
             self._writer.require_lease(lease_id, transaction)
         self._writer.put(put.key, put.value, lease_id)
 
     def _delete(self, delete: Delete) -> int:
         if delete.is_prefix:
-            keys = self._find_keys(delete.key, limit=self._room_bytes // record_bound_bytes(delete.key, None))
-            self._writer.require_fits_empty_batch(sum(record_bound_bytes(key, None) for key in keys))
+            keys = self._find_keys(delete.key, limit=self._room_bytes // self._draft.bound_bytes(delete.key, None))
+            self._writer.require_fits_empty_batch(sum(self._draft.bound_bytes(key, None) for key in keys))
         else:
             keys = [] if self.has_leader and self._draft.get_visible(delete.key) is None else [delete.key]
         for key in keys:
@@ -434,10 +440,12 @@ class BatchPlanner:
 
     # --- leases ---
 
-    def _grant(self, lease_id: LeaseId, lease: Lease) -> None:
+    def _grant(self, lease_id: LeaseId, ttl_seconds: int, user: str, key: bytes | None) -> None:
+        """Grant a lease. If it is made for a key, it ends with its last key."""
         if self._draft.get_lease(lease_id) is not None:
             raise InvalidTransaction(f"the lease {lease_id} exists already; use a new Idempotency-Key")
-        self._draft.write_lease(lease_id, lease)
+        quota = self._store.quota_users.choose_payer(user, key)
+        self._draft.write_lease(lease_id, Lease(ttl_seconds, user, ends_when_empty=key is not None, quota=quota))
 
     def _keep_alive(self, lease_id: LeaseId, transaction: Transaction) -> LeaseState:
         """Extend the lease. This is not undone if the batch fails, because a lease may last longer than promised."""

@@ -15,7 +15,7 @@ from sharedlogkv_replica.core.lease.lease_records import lease_key
 from sharedlogkv_replica.core.reads.compares import SCAN_LIMIT_KEYS, SelectedSteps
 from sharedlogkv_replica.core.reads.ranges import KeyView, RangeScan, check_revision
 from sharedlogkv_replica.core.records import LeaseId, Revision
-from sharedlogkv_replica.core.revisions import lease_of, record_bound_bytes
+from sharedlogkv_replica.core.revisions import lease_of
 from sharedlogkv_replica.core.storage.store import Versioned
 from sharedlogkv_replica.core.writes.branch_rules import BRANCH_READ_LIMIT_BYTES, BRANCH_READ_LIMIT_KEYS, is_known
 from sharedlogkv_replica.core.writes.branches import (
@@ -166,7 +166,7 @@ class BranchPlanner:
             self._count_visits(1)
             if found is None:
                 continue
-            size_bytes += record_bound_bytes(key, None)
+            size_bytes += self._draft.bound_bytes(key, None)
             if delete.may_stop:
                 size_bytes += self._find_lease_end_bytes(found, emptied_leases)
             if delete.may_stop and items:
@@ -189,7 +189,7 @@ class BranchPlanner:
             return 0
         known.add(lease_id)
         lease = self._draft.get_lease(lease_id)
-        return record_bound_bytes(lease_key(lease_id), None) if lease is not None and lease.ends_when_empty else 0
+        return self._draft.bound_bytes(lease_key(lease_id), None) if lease is not None and lease.ends_when_empty else 0
 
     def _read(self, query: Range, view: KeyView) -> RangeResult:
         scan = RangeScan(query, self._revision)

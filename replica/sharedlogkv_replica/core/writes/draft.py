@@ -11,7 +11,8 @@ from sharedlogkv_replica.core.control_records import Compaction, encode_control_
 from sharedlogkv_replica.core.lease.lease_records import Lease, encode_lease
 from sharedlogkv_replica.core.records import Entry, LeaseId, Revision, entry_bound_bytes
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, lease_of, record_bound_bytes
-from sharedlogkv_replica.core.storage.store import LEASE_OVERHEAD_BYTES, Store, Versioned, entry_size, prefix_end
+from sharedlogkv_replica.core.storage.store import Store, Versioned, entry_size, prefix_end
+from sharedlogkv_replica.core.tenants.quotas import LEASE_OVERHEAD_BYTES
 from sharedlogkv_replica.core.writes.quota_ledger import QuotaLedger
 
 
@@ -20,6 +21,7 @@ class Draft:
     """The changes of one batch on top of `store`. The changes since `begin` can be undone.
 
     Attributes:
+        record_growth_bytes: upper bound of the bytes that the log adds to each record, by encryption.
         entries: the records to append.
         entries_bytes: upper bound of the size of these records with any revisions, and without users and times. It
             decides whether a transaction fits, so that this does not depend on the user.
@@ -34,7 +36,8 @@ class Draft:
         quota_ledger: the effect of the changes on the quotas; None if the store has no quota.
     """
 
-    def __init__(self, store: Store, compact_revision: Revision) -> None:
+    def __init__(self, store: Store, compact_revision: Revision, record_growth_bytes: int = 0) -> None:
+        self.record_growth_bytes: Final = record_growth_bytes
         self.compact_revision = self._compact_revision_at_begin = compact_revision
         self.entries: Final[list[Entry]] = []
         self.entries_bytes = self.logged_bytes = 0
@@ -111,6 +114,10 @@ class Draft:
         """Return the room that the deletions of a lease's keys need in a batch; 0 if it has no keys."""
         return (self._store.leases.deletion_bytes.get(lease_id) or 0) + self._deletion_bytes.get(lease_id, 0)
 
+    def bound_bytes(self, key: bytes, value: bytes | None) -> int:
+        """Return the bytes that a record adds to `entries_bytes`."""
+        return record_bound_bytes(key, value) + self.record_growth_bytes
+
     # --- changing ---
 
     def begin(self) -> None:
@@ -157,8 +164,8 @@ class Draft:
     def append(self, entry: Entry) -> None:
         """Add a record without changing the draft's keys and leases."""
         self.entries.append(entry)
-        self.entries_bytes += record_bound_bytes(entry.key, entry.value)
-        self.logged_bytes += entry_bound_bytes(entry)
+        self.entries_bytes += self.bound_bytes(entry.key, entry.value)
+        self.logged_bytes += entry_bound_bytes(entry) + self.record_growth_bytes
 
     def leave_out_users(self, limit_bytes: int) -> None:
         """Remove the user from the last records, until `logged_bytes` is at most `limit_bytes`."""
@@ -210,6 +217,6 @@ class Draft:
         self._leases[lease_id] = lease
         if self.quota_ledger is not None:
             if previous is not None:
-                self.quota_ledger.add_leases(previous.user, -1)
+                self.quota_ledger.add_leases(previous, -1)
             if lease is not None:
-                self.quota_ledger.add_leases(lease.user, 1)
+                self.quota_ledger.add_leases(lease, 1)

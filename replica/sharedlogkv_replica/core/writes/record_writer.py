@@ -15,13 +15,14 @@ from sharedlogkv_replica.core.access.accounts import Accounts
 from sharedlogkv_replica.core.access.authorization import ANONYMOUS_REVISION
 from sharedlogkv_replica.core.lease.lease_records import Lease
 from sharedlogkv_replica.core.records import NO_LEASE, Entry, LeaseId, Revision, build_user_header
-from sharedlogkv_replica.core.revisions import FOREIGN_REV, build_rev, record_bound_bytes
+from sharedlogkv_replica.core.revisions import FOREIGN_REV, build_rev
 from sharedlogkv_replica.core.writes.draft import Draft
 from sharedlogkv_replica.core.writes.transactions import Transaction
 from sharedlogkv_replica.errors import LeaseNotFound, RecordTooLarge, TransactionTooLarge
 
 LEASE_LIMIT_BYTES: Final = 512 << 10
-"""Limit of `Draft.deletion_bytes`. The keys of a lease disappear at one revision, so they must fit one batch."""
+"""Limit of `Draft.deletion_bytes`. The keys of a lease disappear at one revision, so they must fit one batch.
+They may take half of it, and encryption less than doubles their records."""
 
 
 @final
@@ -125,7 +126,7 @@ class RecordWriter:
             )
 
     def _write(self, key: bytes, value: bytes | None, lease_id: LeaseId) -> None:
-        size_bytes = record_bound_bytes(key, value)
+        size_bytes = self._draft.bound_bytes(key, value)
         if size_bytes > self._room_bytes:
             raise RecordTooLarge(f"a record of {size_bytes} bytes does not fit the log's {self._room_bytes} bytes")
         previous, rev = self._draft.get_visible(key), None

@@ -33,7 +33,7 @@ from sharedlogkv_replica.core.control_records import Restore, RestorePhase, enco
 from sharedlogkv_replica.core.lease.lease_records import Lease
 from sharedlogkv_replica.core.lease.leases import MIN_TTL_SECONDS
 from sharedlogkv_replica.core.records import NO_LEASE, Revision
-from sharedlogkv_replica.core.revisions import FOREIGN_REV, join_rev, lease_of, record_bound_bytes, revision_of
+from sharedlogkv_replica.core.revisions import FOREIGN_REV, join_rev, lease_of, revision_of
 from sharedlogkv_replica.core.storage.store import Store
 from sharedlogkv_replica.core.writes.account_changes import AccountChange, LoadAccounts
 from sharedlogkv_replica.core.writes.account_planner import plan_account_change
@@ -56,7 +56,7 @@ _ENDED_LEASE: Final = Lease(MIN_TTL_SECONDS, "", ends_when_empty=True)
 
 _NO_ORIGINS: Final = itertools.repeat(("", 0))
 
-_RECORD_BYTES: Final = 512  # upper bound of a `Restore` record, and of the end of a lease
+_RECORD_BYTES: Final = 640  # upper bound of a `Restore` record, and of the end of a lease
 
 
 @final
@@ -133,9 +133,9 @@ class RestorePlanner:
         deletions = [encode_user(name, None) for name in users[:MAX_LOAD_PARTS]]
         deletions += [encode_role(name, None) for name in roles[: MAX_LOAD_PARTS - len(deletions)]]
         state = encode_auth_state(msgspec.structs.replace(accounts.state, revision=accounts.revision + 1))
-        reserved_bytes = _RECORD_BYTES + record_bound_bytes(state.key, state.value)
+        reserved_bytes = _RECORD_BYTES + self._draft.bound_bytes(state.key, state.value)
         for entry in deletions:
-            if self._writer.free_bytes < record_bound_bytes(entry.key, None) + reserved_bytes:
+            if self._writer.free_bytes < self._draft.bound_bytes(entry.key, None) + reserved_bytes:
                 break
             self._draft.append(entry)
         self._draft.append(state)
@@ -144,7 +144,7 @@ class RestorePlanner:
     def _delete_leftovers(self) -> bool:
         """Delete as many keys, or else leases, as fit a batch. Return True if there was nothing to delete."""
         for key in itertools.islice(self._store.scan_keys(b"", None), MAX_LOAD_PARTS):
-            if self._writer.free_bytes < record_bound_bytes(key, None) + _RECORD_BYTES:
+            if self._writer.free_bytes < self._draft.bound_bytes(key, None) + _RECORD_BYTES:
                 break
             self._writer.delete(key)
         if not len(self._store):
@@ -180,7 +180,9 @@ class RestorePlanner:
         self._change_accounts(LoadAccounts(roles, users))
 
     def _change_accounts(self, change: AccountChange) -> None:
-        for entry in plan_account_change(self._accounts, change, room_bytes=self._writer.free_bytes).entries:
+        room_bytes, growth_bytes = self._writer.free_bytes, self._draft.record_growth_bytes
+        planned = plan_account_change(self._accounts, change, room_bytes=room_bytes, record_growth_bytes=growth_bytes)
+        for entry in planned.entries:
             self._draft.append(entry)
 
     def _finish(self, step: FinishRestore) -> None:

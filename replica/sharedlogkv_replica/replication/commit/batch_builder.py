@@ -40,7 +40,6 @@ from sharedlogkv_replica.core.control_records import (
 from sharedlogkv_replica.core.leadership.ownership import first_revision_after_take_over
 from sharedlogkv_replica.core.lost_revisions import FILL_LIMIT_OFFSETS
 from sharedlogkv_replica.core.records import BARRIER, Entry, Offset, Revision
-from sharedlogkv_replica.core.revisions import record_bound_bytes
 from sharedlogkv_replica.core.writes.batch_planner import BatchPlanner
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.replication.commit.digest_writer import DigestWriter
@@ -169,7 +168,7 @@ class BatchBuilder:
         """Return the next empty records for the lost offsets. Return the skip once there are enough, or too many."""
         lost, position = self._state.lost.pending, self._state.position
         if position < lost <= position + FILL_LIMIT_OFFSETS:
-            fitting = max(1, self._queue.batch_room_bytes // record_bound_bytes(BARRIER.key, b""))
+            fitting = max(1, self._queue.batch_room_bytes // self._queue.bound_bytes(BARRIER.key, b""))
             return [BARRIER] * min(lost - position, self._queue.batch_records, fitting)
         return [encode_control_record(RevisionSkip(Revision(max(lost, position) + 1), clock.unix_ms()))]
 
@@ -190,6 +189,7 @@ class BatchBuilder:
             restore=state.parts.restore,
             accounts=state.accounts,
             records_users=self._records_users,
+            record_growth_bytes=self._queue.record_growth_bytes,
         )
 
     def _plan_own_records(self) -> list[Entry]:
@@ -200,7 +200,8 @@ class BatchBuilder:
         state, now = self._state, clock.monotonic()
         if now < self._next_summary_at or not state.has_map:
             return None
-        deletions, room_bytes = state.recorder.history.deletions, self._queue.batch_room_bytes
+        deletions = state.recorder.history.deletions
+        room_bytes = self._queue.batch_room_bytes - self._queue.record_growth_bytes
         self._next_summary_at = now + deletions.summary_seconds
         return deletions.summarize(state.parts.revisions.revision, now_ms=clock.unix_ms(), room_bytes=room_bytes)
 
@@ -214,7 +215,7 @@ class BatchBuilder:
         self._next_rewrite_at = clock.monotonic() + REWRITE_INTERVAL_SECONDS
         room_bytes = self._queue.batch_room_bytes
         for key, (_, value) in self._state.store.foreign.pending.items():
-            size_bytes = record_bound_bytes(key, value)
+            size_bytes = self._queue.bound_bytes(key, value)
             if size_bytes > self._queue.batch_room_bytes:
                 continue
             room_bytes -= size_bytes
@@ -232,7 +233,8 @@ class BatchBuilder:
         self._batch_number += 1
         header = planner.batch_header(term, batch=self._batch_number, standbys=self.standbys)
         self.standbys = ()
-        room_bytes = self._queue.batch_room_bytes + BATCH_HEADER_BYTES
+        growth_bytes = self._queue.record_growth_bytes * len(planner.entries)
+        room_bytes = self._queue.batch_room_bytes + BATCH_HEADER_BYTES - growth_bytes
         header = self.digest_writer.add_to(header, planner.entries, room_bytes=room_bytes)
         entries = [encode_control_record(header), *planner.entries]
         return SentBatch(

@@ -25,7 +25,6 @@ from sharedlogkv_replica.core.control_records import DAMAGE_KEY
 from sharedlogkv_replica.core.lease.lease_records import encode_lease, parse_lease_key
 from sharedlogkv_replica.core.lease.leases import LOST_LEASE
 from sharedlogkv_replica.core.records import NO_LEASE, Entry, LeaseId
-from sharedlogkv_replica.core.revisions import record_bound_bytes
 from sharedlogkv_replica.core.storage.sharded_dict import SHARDS
 from sharedlogkv_replica.replication.commit.write_queue import WriteQueue
 from sharedlogkv_replica.replication.state.account_keeper import find_offset
@@ -40,7 +39,7 @@ UPKEEP_SECONDS: Final = 0.2
 
 _RECORDS_AT_ONCE: Final = 1000
 _LEASES_AT_ONCE: Final = 5000  # looking at this many takes about a millisecond
-_SKIP_BYTES: Final = 512  # upper bound of the control records of a skip
+_SKIP_BYTES: Final = 768  # upper bound of the control records of a skip
 
 
 @final
@@ -148,7 +147,7 @@ class RecoveryWriter:
         room_bytes, used_bytes = self._queue.batch_room_bytes - _SKIP_BYTES, 0
         fitting: list[Entry] = []
         for entry in entries:
-            size_bytes = record_bound_bytes(entry.key, entry.value)
+            size_bytes = self._queue.bound_bytes(entry.key, entry.value)
             if size_bytes > room_bytes:
                 continue
             used_bytes += size_bytes

@@ -34,6 +34,7 @@ import msgspec
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.deadlines import Deadlines
 from sharedlogkv_replica.aio.turns import Turns
+from sharedlogkv_replica.core.revisions import record_bound_bytes
 from sharedlogkv_replica.core.writes.batch_planner import REQUEST_OVERHEAD_BYTES, BatchPlanner
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.writes.request_shares import RequestShares
@@ -176,6 +177,7 @@ class WriteQueue:
         refusal: error with which new writes are refused until further notice; None while they are accepted.
         outage: error of the last batch, while the next one is in flight; new writes are refused meanwhile.
         batch_limit_bytes: size of the largest batch, including all overhead.
+        record_growth_bytes: see `LogDescription`.
         batch_records: number of records or writes at which the next batch is full.
         upload_rate: limits the size of a batch on a thin link.
         taken_bytes: size of the writes that the last `take_batch` has returned.
@@ -216,6 +218,7 @@ class WriteQueue:
         self.refusal = refusal
         self.outage: ReplicaError | None = None
         self.batch_limit_bytes = batch_limit_bytes
+        self.record_growth_bytes = 0
         self.batch_records = BATCH_RECORDS
         self.upload_rate = UploadRate()
         self.taken_bytes = 0
@@ -246,7 +249,11 @@ class WriteQueue:
     @property
     def batch_room_bytes(self) -> int:
         """Room for the records and requests of one batch."""
-        return self.batch_limit_bytes - BATCH_OVERHEAD_BYTES - BATCH_HEADER_BYTES
+        return self.batch_limit_bytes - BATCH_OVERHEAD_BYTES - BATCH_HEADER_BYTES - self.record_growth_bytes
+
+    def bound_bytes(self, key: bytes, value: bytes | None) -> int:
+        """Return an upper bound of the room that a record takes in a batch."""
+        return record_bound_bytes(key, value) + self.record_growth_bytes
 
     def submit(self, pending: PendingWrite) -> None:
         """Queue a write for the next batch, or refuse it."""

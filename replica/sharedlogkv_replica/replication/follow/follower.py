@@ -51,12 +51,15 @@ from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.health.readiness import Readiness, Reason
 from sharedlogkv_replica.core.records import Batch, Position
 from sharedlogkv_replica.errors import (
+    EncryptionKeyMissing,
     LogRefused,
     LogReplaced,
     LogTruncated,
     LogUnavailable,
     MapDiffers,
     ReplicaError,
+    TopicEncrypted,
+    TopicNotEncrypted,
 )
 from sharedlogkv_replica.log.base import LogDescription, SharedLog
 from sharedlogkv_replica.replication.follow.detached_map import DetachedMap
@@ -95,6 +98,9 @@ REASONS_OF_ERRORS: Final[dict[type[ReplicaError], Reason]] = {
     LogReplaced: Reason.LOG_REPLACED,
     LogTruncated: Reason.LOG_TRUNCATED,
     LogRefused: Reason.LOG_REFUSED,
+    EncryptionKeyMissing: Reason.ENCRYPTION_KEY_MISSING,
+    TopicNotEncrypted: Reason.TOPIC_NOT_ENCRYPTED,
+    TopicEncrypted: Reason.TOPIC_ENCRYPTED,
     MapDiffers: Reason.REPLAYING,
     MapNearLimit: Reason.REPLAYING,
     StartFailed: Reason.REPLAYING,
@@ -225,12 +231,12 @@ class Follower:
 
     def warnings(self) -> dict[str, str]:
         """Return the problems of the log that need manual action: messages by reason, the gravest first."""
-        skipped = self._gate.skipped_records
-        lost = f"{skipped} damaged records were skipped, so keys may be outdated; repair the broker, restart the pod"
-        outage = self._log.token_outage
+        outage, keyring = self._log.token_outage, self._log.keyring
         problems = {
+            Reason.ENCRYPTION_KEY_MISSING.value: "" if keyring is None else keyring.problem,
             "WritesLost": self.state.lost.describe(self.state.parts.revisions.revision, now_ms=clock.unix_ms()),
-            "RecordLost": lost if skipped else "",
+            "RecordLost": self._gate.skip_problem,
+            "ForgedRecords": self._gate.forgery_problem,
             "DeletionsMayBeMissing": self._replayer.time_check.problem,
             "TokenUnavailable": "" if outage is None else f"there is no new access token for Kafka: {outage.cause}",
             "ForeignTransaction": self.open_transaction.reason,
@@ -437,6 +443,7 @@ class Follower:
         """Load the snapshot, apply the `batches` after it, and become Ready. Raises `StartFailed`, or as a replay."""
         assert self._peer_start is not None, "there is a receiver"
         async with receiver.receive(batches) as tail:
+            self._log.note_snapshot(self.state.store.own_records.newest.values())
             await self._replayer.run_tail(tail, description, is_verified=receiver.is_verified)
         self._peer_start.succeed()
 

@@ -10,12 +10,14 @@ from collections.abc import Awaitable, Callable
 from sharedlogkv_replica.aio import idle
 from sharedlogkv_replica.core.control_records import BATCH_HEADER_KEY, DELETIONS_KEY, URL_KEY_PREFIX
 from sharedlogkv_replica.core.health.lag import LagMeter
+from sharedlogkv_replica.core.keys import ENCRYPTED_PREFIX, PREAMBLE_PREFIX
 from sharedlogkv_replica.core.lost_revisions import contradicts
 from sharedlogkv_replica.core.reads.completeness import MIN_COMPACTION_LAG_SECONDS, Completeness
-from sharedlogkv_replica.core.records import START, Batch, Position
-from sharedlogkv_replica.errors import LogTruncated
+from sharedlogkv_replica.core.records import BARRIER_KEY, START, Batch, Position
+from sharedlogkv_replica.errors import LogTruncated, TopicEncrypted
 from sharedlogkv_replica.log.base import LogDescription, SharedLog
 from sharedlogkv_replica.replication.follow.held_batches import HeldBatches
+from sharedlogkv_replica.replication.follow.log_monitor import RESCUE_ADVICE
 from sharedlogkv_replica.replication.state.applied_state import AppliedState, read_moment
 
 
@@ -45,6 +47,7 @@ class RecordGate:
         self._is_read_only = is_read_only
         self._check_beginning = check_beginning
         self._skipped_at_start = 0  # the log's count of skipped records when the current run began
+        self._forged_at_start = 0  # the same for forged records
         self._deleted_at_start = 0  # the same for offsets that were deleted before they were read
         self._keeps_last_copy = False  # True once this run has decided to keep a map that may lack deletions
         self.required_end = START
@@ -55,9 +58,28 @@ class RecordGate:
         self.loss_found = asyncio.Event()
 
     @property
-    def skipped_records(self) -> int:
-        """Number of damaged records that this run has skipped."""
-        return self._log.counters.undecodable_records - self._skipped_at_start
+    def skip_problem(self) -> str:
+        """The number of damaged records that this run has skipped, and the remedy; empty if there are none."""
+        skipped = self._log.counters.undecodable_records - self._skipped_at_start
+        if not skipped:
+            return ""
+        if self.forgery_problem:
+            return (
+                f"{skipped} records are damaged or forged, and compaction will remove the real records of their keys; "
+                f"restart no replica, and {RESCUE_ADVICE}"
+            )
+        return f"{skipped} damaged records were skipped, so keys may be outdated; repair the broker, restart the pod"
+
+    @property
+    def forgery_problem(self) -> str:
+        """The number of forged records that this run has left out, and the remedy; empty if there are none."""
+        forged = self._log.counters.forged_records - self._forged_at_start
+        if not forged:
+            return ""
+        return (
+            f"{forged} records of the encrypted topic are not authentic, and were left out; another program writes to "
+            "the topic, so let its ACLs admit only this store"
+        )
 
     @property
     def copy_problem(self) -> str:
@@ -81,6 +103,7 @@ class RecordGate:
             compaction_lag_seconds=description.compaction_lag_seconds, tombstone_seconds=description.tombstone_seconds
         )
         self._skipped_at_start = self._log.counters.undecodable_records
+        self._forged_at_start = self._log.counters.forged_records
         self._deleted_at_start = self._log.counters.deleted_unread_offsets
 
     def end_run(self) -> None:
@@ -94,7 +117,9 @@ class RecordGate:
             self.loss_found.set()
 
     def note_read(self, batch: Batch) -> None:
-        """Process a batch that the reader has delivered, before it is applied or held back."""
+        """Process a batch that the reader has delivered, before it is applied or held back. Raises `TopicEncrypted`."""
+        if not self.has_had_map and self._log.keyring is None and self._state.position == START:
+            _require_plain(batch)
         now = read_moment()
         counters = self._log.counters
         is_damaged = counters.undecodable_records > self._skipped_at_start
@@ -174,6 +199,14 @@ class RecordGate:
             self.signal_loss()
             self.show_held()
         return end
+
+
+def _require_plain(first_batch: Batch) -> None:
+    first_key = next((key for _, key, _, _ in first_batch.records if key != BARRIER_KEY), None)
+    if first_key is not None and first_key.startswith((PREAMBLE_PREFIX, ENCRYPTED_PREFIX)):
+        raise TopicEncrypted(
+            "the topic is encrypted; name its keys with spec.encryption, or --encryption-keys-dir and --encryption-key"
+        )
 
 
 def _is_periodic(key: bytes | None, value: bytes | None) -> bool:

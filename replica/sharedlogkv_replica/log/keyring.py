@@ -1,0 +1,138 @@
+"""The keys of an encrypted log: those in a folder, those in memory, and those that the log needs.
+
+A loaded key stays in memory when its file is removed. So the replica keeps working, and can still be saved.
+"""
+
+import logging
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from sharedlogkv.inputs.files import UnusableFile, read_file
+from sharedlogkv.kafka.topic_keys import derive_key_id, parse_key
+from sharedlogkv_replica.aio import idle
+from sharedlogkv_replica.errors import EncryptionKeyMissing
+
+logger = logging.getLogger(__name__)
+
+POLL_SECONDS: Final = 1.0
+
+
+class KeyLabel(NamedTuple):
+    """The public part of a key. The id identifies it, and the name is for people."""
+
+    name: str
+    id: str
+
+    def __str__(self) -> str:
+        return f"{self.name!r} (id {self.id})"
+
+
+class Keyring:
+    """The keys of one replica.
+
+    Args:
+        folder: has one file for each key, such as a mounted Secret. It may be missing.
+        current_name: the file with the key for new records. A later change of this file does not change that key.
+
+    Attributes:
+        loaded: all keys in memory, by id.
+    """
+
+    def __init__(self, folder: Path, current_name: str) -> None:
+        self._folder = folder
+        self._current_name = current_name
+        self._current: KeyLabel | None = None
+        self._secrets: dict[str, bytes] = {}  # by id
+        self._needed: dict[str, KeyLabel] = {}  # by id, the log's first key first
+        self._ids_in_folder: dict[str, str] = {}  # by name
+        self._unusable: dict[str, str] = {}  # the reasons, by name
+        self._folder_problem = ""
+        self.loaded: dict[str, KeyLabel] = {}
+
+    async def run(self) -> None:
+        """Read the folder regularly, until cancelled."""
+        while True:
+            await idle.sleep(POLL_SECONDS)
+            self.load()
+
+    def load(self) -> None:
+        """Read the folder. A file without a key is only a problem once that key is needed."""
+        self._ids_in_folder, self._unusable, self._folder_problem = {}, {}, ""
+        try:
+            paths = sorted(path for path in self._folder.iterdir() if path.is_file())
+        except OSError as error:
+            paths, self._folder_problem = [], f"{self._folder} can't be read: {error.strerror}"
+        for path in paths:
+            try:
+                self._add(path.name, parse_key(read_file(path).data))
+            except UnusableFile as error:
+                self._unusable[path.name] = str(error)
+            except ValueError as error:
+                self._unusable[path.name] = f"{path} is no key: {error}"
+
+    def _add(self, name: str, secret: bytes) -> None:
+        key = KeyLabel(name, derive_key_id(secret))
+        if key.id not in self.loaded:
+            logger.info("loaded an encryption key", extra={"key": name, "id": key.id})
+        self.loaded[key.id], self._secrets[key.id], self._ids_in_folder[name] = key, secret, key.id
+        if self._current is None and name == self._current_name:
+            self._current = key
+
+    def get_secret(self, key: KeyLabel) -> bytes:
+        """Return the bytes of a loaded key."""
+        return self._secrets[key.id]
+
+    def require_current(self) -> KeyLabel:
+        """Return the key for new records. Raises `EncryptionKeyMissing`."""
+        if self._current is None:
+            raise EncryptionKeyMissing(
+                f"new records need the key {self._current_name!r}, but {self._explain_absence(self._current_name)}; "
+                "add this key, or choose another one"
+            )
+        return self._current
+
+    def require(self, *keys: KeyLabel) -> None:
+        """Note that the log needs `keys`. Raises `EncryptionKeyMissing` unless all needed keys are loaded."""
+        for key in keys:
+            self._needed.setdefault(key.id, key)
+        if problem := self._describe_unloaded():
+            raise EncryptionKeyMissing(problem)
+
+    @property
+    def has_last_copy(self) -> bool:
+        """True if a key of the log is in memory, but no longer in the folder. A new replica could not start."""
+        return bool(self._list_removed())
+
+    @property
+    def problem(self) -> str:
+        """The keys that are missing in memory or in the folder, and the remedy; empty if there are none."""
+        if removed := self._list_removed():
+            return (
+                f"{self._describe_missing(removed)}; this replica has it in memory, but a new one could not start; "
+                "restart no replica, and put the key back, or run `kubectl slkv rescue` with a new key"
+            )
+        return self._describe_unloaded()
+
+    def describe(self) -> dict[str, object]:
+        """Return the `encryption` object of the `/status` document."""
+        return {
+            "key": None if self._current is None else self._current._asdict(),
+            "loadedKeys": [key._asdict() for key in self.loaded.values()],
+            "neededKeys": [self.loaded.get(key.id, key)._asdict() for key in self._needed.values()],
+        }
+
+    def _list_removed(self) -> list[KeyLabel]:
+        present = self._ids_in_folder.values()
+        return [key for key in self.loaded.values() if key.id in self._needed and key.id not in present]
+
+    def _describe_unloaded(self) -> str:
+        missing = [key for key in self._needed.values() if key.id not in self.loaded]
+        return f"{self._describe_missing(missing)}; add the original key under any name" if missing else ""
+
+    def _describe_missing(self, keys: list[KeyLabel]) -> str:
+        return "; ".join(f"the topic needs the key {key}, but {self._explain_absence(key.name)}" for key in keys)
+
+    def _explain_absence(self, name: str) -> str:
+        if name in self._ids_in_folder:
+            return f"{self._folder / name} is another key (id {self._ids_in_folder[name]})"
+        return self._folder_problem or self._unusable.get(name) or f"it is not in {self._folder}"
