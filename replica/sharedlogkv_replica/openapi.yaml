@@ -722,6 +722,12 @@ paths:
             With `all`, an admin also gets the users and roles from etcd's API; otherwise only their numbers.
             Without this parameter, a store that has some logs a warning that the backup lacks them.
           schema: {type: string, enum: [all, count]}
+        - name: format
+          in: query
+          description: |
+            The newest format of backups that the client knows. An encrypted store needs at least 3, because earlier
+            clients would save it as plain data.
+          schema: {type: integer, minimum: 1, maximum: 1000, default: 1}
         - $ref: "#/components/parameters/consistency"
         - $ref: "#/components/parameters/maxLag"
         - $ref: "#/components/parameters/timeout"
@@ -1372,6 +1378,7 @@ components:
         time: {description: By the replica's clock., type: string, format: date-time}
         problem: {description: "The reason of a warning that the store may lack keys, or empty.", type: string}
         position: {description: The next offset that the replica applies., type: integer}
+        encrypted: {description: "True for an encrypted topic, and otherwise absent.", type: boolean}
         replica: {description: "The replica that has answered. The pages name it too.", type: string}
         map:
           type: object

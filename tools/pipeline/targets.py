@@ -97,6 +97,7 @@ def _test_rest(options: Options) -> Pipeline:
         builds.TESTBED,
         builds.SSLSCAN,
         builds.WRK,
+        builds.AGE,
         builds.PROMTOOL,
         builds.RECIPE_PROGRAMS,
         make("workflows", 60),

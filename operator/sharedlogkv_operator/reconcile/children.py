@@ -11,7 +11,7 @@ from msgspec import structs
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.config import Config
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.backup.backups import are_backups_suspended
+from sharedlogkv_operator.core.backup.backups import are_backups_suspended, lacks_recipients
 from sharedlogkv_operator.core.backup.job_manifests import build_clone_selector_text, build_cron_job, list_job_peers
 from sharedlogkv_operator.core.children.adoption import build_adoption_patch, may_adopt
 from sharedlogkv_operator.core.children.diff import (
@@ -401,6 +401,7 @@ class Children:
         if (backup := resource.spec.backup) is None:
             return None
         is_suspended = are_backups_suspended(resource.spec, parse_restore_status(resource.status))
+        is_suspended = is_suspended or lacks_recipients(resource)
         return build_cron_job(resource, backup, default_image=self._config.replica_image, is_suspended=is_suspended)
 
     async def _dry_run(self, child: Child) -> Change:

@@ -12,6 +12,7 @@ from msgspec import structs
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.clients.replicas import ReplicaClient
 from sharedlogkv_operator.core import constants
+from sharedlogkv_operator.core.backup.backups import lacks_recipients
 from sharedlogkv_operator.core.backup.job_manifests import build_loss_job, name_loss_job
 from sharedlogkv_operator.core.children.adoption import is_owned
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable, ReplicaUnreachable
@@ -73,6 +74,8 @@ class LastCopyStep:
             return outcome
         if last_copy.since is None or (outcome.restore is not None and outcome.restore.is_pending):
             return outcome
+        if lacks_recipients(resource):
+            return outcome  # `BackedUp` says what to set, and the Job starts then.
         name = name_loss_job(identity, last_copy.since)
         try:
             cron_job = await self._kube.get_child("CronJob", identity.namespace, identity.name)

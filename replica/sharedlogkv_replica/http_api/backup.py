@@ -4,6 +4,7 @@ import functools
 import logging
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
+from typing import Final
 
 import msgspec
 import orjson
@@ -16,12 +17,14 @@ from sharedlogkv_replica.http_api.items import JSON_TYPE, JsonObject, describe_b
 from sharedlogkv_replica.http_api.read_pipeline import ReadPipeline
 from sharedlogkv_replica.http_api.state_headers import state_headers
 from sharedlogkv_replica.http_server.messages import NO_STORE, Answer, Request, Response
-from sharedlogkv_replica.http_server.problems import refuse_fields
-from sharedlogkv_replica.http_server.urls import parse_choice, parse_query
+from sharedlogkv_replica.http_server.problems import RequestRefused, refuse_fields
+from sharedlogkv_replica.http_server.urls import parse_choice, parse_number, parse_query
 from sharedlogkv_replica.service.pages import KeyPageQuery, LeasePageQuery
 from sharedlogkv_replica.service.service import Service
 
 logger = logging.getLogger(__name__)
+
+_ENCRYPTED_FORMAT: Final = 3
 
 
 class BackupEndpoints:
@@ -33,7 +36,14 @@ class BackupEndpoints:
 
     def route_summary(self, request: Request, query: bytes, _key: bytes) -> Callable[[], Answer]:
         """Route `GET /v1/backup`."""
-        parameters = _parse_parameters(request, query, frozenset({"accounts"}))
+        parameters = _parse_parameters(request, query, frozenset({"accounts", "format"}))
+        newest_format = parse_number(parameters, "format", minimum=1, maximum=1000) or 1
+        if self._service.backups.is_encrypted and newest_format < _ENCRYPTED_FORMAT:
+            raise RequestRefused(
+                "bad-request",
+                "the store is encrypted, and this client would save it as plain data; use a later slkv or spec.image, "
+                f"or ask with format={_ENCRYPTED_FORMAT}",
+            )
         render = functools.partial(
             self._render_summary, request, parse_choice(parameters, "accounts", ("all", "count"))
         )
@@ -64,6 +74,8 @@ class BackupEndpoints:
             store["restoredFrom"] = origin
         document: JsonObject = {"revision": self._service.state.revision, "keys": keys, "store": store}
         document["position"] = self._service.backups.position
+        if self._service.backups.is_encrypted:
+            document["encrypted"] = True
         if (accounts := self._service.backups.get_accounts()) is not None:
             document["accounts"] = self._describe_accounts(request, accounts, wanted_accounts)
         return self._render(

@@ -93,6 +93,11 @@ class Backups:
         """The position of the map. Unlike the revision, it also rises with changes of users and leases."""
         return self._replica.position
 
+    @property
+    def is_encrypted(self) -> bool:
+        """True if the log is encrypted."""
+        return self._replica.log.keyring is not None
+
     def count_keys(self, call: Call) -> int:
         """Return the number of keys. Raises `AccessDenied` unless the caller may read all of them."""
         self._guard.require_permission(call, READER_OF_ALL)

@@ -60,7 +60,7 @@ def _name_token(store: Store) -> str:
 def read_memory(store: Store, pod: Pod, *, consistency: str = "eventual") -> dict[tuple[str, str], Manifest]:
     """Return each key, lease, user and role of a replica, by its kind and name. Keys have their times and users."""
     with store.clients([pod]) as (client,):
-        (summary,) = _read_pages(client, f"/v1/backup?accounts=all&consistency={consistency}")
+        (summary,) = _read_pages(client, f"/v1/backup?accounts=all&format=3&consistency={consistency}")
         found = {(kind, each["name"]): each for kind in ("users", "roles") for each in summary["accounts"][kind]}
         for page in _read_pages(client, "/v1/backup/leases?limit=1000"):
             found |= {("leases", each["id"]): each for each in page["leases"]}

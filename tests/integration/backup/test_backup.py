@@ -145,7 +145,7 @@ def test_a_backup_passes_through_a_pipe(start_store, output):
         (lambda data: data[:200] + bytes([data[200] ^ 1]) + data[201:], "is (damaged|cut)"),
         (lambda data: gzip.compress(gzip.decompress(data).replace(b"zweite", b"dritte")), "checksum is wrong"),
         (lambda data: gzip.compress(gzip.decompress(data).rsplit(b"\n", 2)[0] + b"\n"), "is cut"),
-        (lambda data: gzip.compress(gzip.decompress(data).replace(b'"version":1,', b'"version":3,')), "later release"),
+        (lambda data: gzip.compress(gzip.decompress(data).replace(b'"version":1,', b'"version":4,')), "later release"),
         (lambda data: gzip.compress(gzip.decompress(data).replace(b":9,", b":1e999,", 1)), "in its first line"),
         (lambda _: b"key,value\n", "is not a backup"),
         (lambda _: b"", "is empty"),

@@ -311,5 +311,5 @@ async def test_a_backup_has_a_lost_auth_enable_before_the_leader_writes_it_again
     store.broker.lose_from(before)
     await asyncio.sleep(10)
     assert follower.logged("stopped following the log")
-    reply = await follower.ask("GET", "/v1/backup?accounts=count", authorization=basic("root"))
+    reply = await follower.ask("GET", "/v1/backup?accounts=count&format=3", authorization=basic("root"))
     assert reply.json["accounts"]["authEnabled"]

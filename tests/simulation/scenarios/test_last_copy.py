@@ -62,7 +62,7 @@ async def test_a_deleted_topic_leaves_eventual_reads_and_backups(store):
         assert await put(each, "lock", "bob") == 503
         assert (await each.ask("GET", "/livez", port=ADMIN_PORT)).status == 200
         assert await each.metric("slkv_replica_last_copy") == 1
-        summary = (await each.ask("GET", "/v1/backup")).json
+        summary = (await each.ask("GET", "/v1/backup?format=3")).json
         assert (summary["problem"], summary["map"], summary["replica"]) == ("TopicLost", DETACHED, each.name)
         assert len((await each.ask("GET", f"/v1/backup/keys?revision={summary['revision']}")).json["items"]) == 3
 

@@ -212,7 +212,7 @@ _BACKUPS: Final = {
         "Find out why the CronJob has not started or ended a Job. Then take a backup.",
         "{kubectl} describe cronjob {name}",
     ),
-    "BackupNotScheduled": Step("Correct `spec.backup`. An earlier CronJob goes on.", EDIT),
+    "BackupNotScheduled": Step("Correct `spec.backup`. An earlier CronJob may go on.", EDIT),
     "Restoring": Step("Wait for the Job `NAME-restore`. If `slkv restore` was interrupted, run it again.", _PODS),
     "Rescuing": Step("Wait for the rescue. If it was interrupted, run it again.", RESCUE),
     "WritesStopped": Step("Finish the rescue, or add `--cancel` to resume the writes.", RESCUE),

@@ -228,8 +228,7 @@ def _build_identity_volume(bootstrap: BootstrapSpec, *, is_encrypted: bool) -> M
         return {"name": IDENTITY_VOLUME, "emptyDir": {"medium": "Memory", "sizeLimit": "1Mi"}} if is_encrypted else None
     if (secret := bootstrap.backup.identity_secret_ref) is None:
         return None
-    items = {} if secret.key is None else {"items": [{"key": secret.key, "path": secret.key}]}
-    return {"name": IDENTITY_VOLUME, "secret": {"secretName": secret.name, **items}}
+    return {"name": IDENTITY_VOLUME, "secret": {"secretName": secret.name}}
 
 
 def _build_job_labels(identity: Identity, component: str) -> dict[str, str]:

@@ -26,17 +26,10 @@ class ObjectStorage(ApiStruct, frozen=True):
     server_side_encryption: ServerSideEncryption | None = None
 
 
-class IdentitySecret(ApiStruct, frozen=True):
-    """`identitySecretRef`. Without `key`, all entries of the Secret count."""
-
-    name: str
-    key: str | None = None
-
-
 class SourceBackup(ObjectStorage, frozen=True):
     """`spec.bootstrap.backup`."""
 
-    identity_secret_ref: IdentitySecret | None = None
+    identity_secret_ref: SecretName | None = None
     allow_empty: bool = False
     store: str | None = None
     time: str | None = None

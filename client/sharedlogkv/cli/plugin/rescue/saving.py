@@ -2,7 +2,7 @@
 
 from sharedlogkv.cli.backup.age_keys import AgeKeys
 from sharedlogkv.cli.backup.header import Header
-from sharedlogkv.cli.backup.replicas import read_summary
+from sharedlogkv.cli.backup.replicas import ask_summary, read_summary
 from sharedlogkv.cli.backup.restore import verify_file
 from sharedlogkv.cli.backup.save import save_replica
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
@@ -13,7 +13,6 @@ from sharedlogkv.cli.plugin.rescue.plan import RescuePlan
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import format_count
 from sharedlogkv.client import Unavailable
-from sharedlogkv.client.messages import Request
 from sharedlogkv.client.transport import Transport
 
 
@@ -55,7 +54,7 @@ async def _require_same_map(transport: Transport, source: ReplicaCopy) -> None:
 async def _catch_up(transport: Transport) -> list[str]:
     """Let the replica apply every acknowledged write. Return the risk if the log does not confirm that."""
     try:
-        await transport.call(Request("GET", "/v1/backup", {"consistency": "linearizable", "accounts": "count"}))
+        await ask_summary(transport, consistency="linearizable", accounts="count")
     except Unavailable as error:
         return [f"the log does not confirm that the replica has every write ({error.code or error})"]
     return []
