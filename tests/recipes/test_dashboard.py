@@ -80,6 +80,10 @@ def build_scrape_config(store: LedStore) -> dict[str, Any]:
         "scrape_interval": "1s",
         "metrics_path": endpoint["path"],
         "authorization": {"credentials": ADMIN.token},
+        "metric_relabel_configs": [
+            {name.replace("Label", "_label"): value for name, value in rule.items()}
+            for rule in endpoint["metricRelabelings"]
+        ],
         "static_configs": [
             {"targets": [f"{replica.host}:{ADMIN_PORT}"], "labels": {**labels, "pod": replica.name}}
             for replica in store.replicas
@@ -162,6 +166,14 @@ def test_the_overview_shows_the_state_of_the_store(prometheus: Prometheus, store
     size = prometheus.show("Size A")["size"] / prometheus.show("Size B")["limit"]
     assert prometheus.show("Size limit used A") == {"size": pytest.approx(size)}
     assert prometheus.show("Fullest quotas A") == {"http": pytest.approx(0.309)}
+
+
+def test_the_selector_of_etcds_alerts_finds_etcds_series_and_no_others(prometheus: Prometheus) -> None:
+    names = prometheus.get("label/__name__/values", {"match[]": '{job=~".*etcd.*"}'})
+    assert [name.partition("_")[0] for name in names] == ["etcd"] * 6
+    assert len(prometheus.query('etcd_server_has_leader{job=~".*etcd.*"} == 1')) == 3
+    assert len(prometheus.query("etcd_server_is_leader == 1")) == 1
+    assert len(prometheus.query("max without (instance, pod) (etcd_server_leader_changes_seen_total)")) == 3
 
 
 def test_each_panel_has_a_description_a_unit_and_the_selected_data_source() -> None:
