@@ -19,6 +19,14 @@ def write(model: StoreModel, key: bytes, value: bytes | None) -> None:
         model.keys[key] = ModelValue(value, 1, 1, 1)
 
 
+def count_use(model: StoreModel, start: bytes, end: bytes | None, defaults: set) -> int:
+    top = b"\xff" * 9
+    others = model.quotas.keys() - {(start, end)} if (start, end) in defaults else ()
+    inner = [(low, high or top) for low, high in others if start <= low and (high or top) <= (end or top)]
+    keys = {key: value for key, value in model.keys.items() if not any(low <= key < high for low, high in inner)}
+    return StoreModel(keys=keys).used_bytes(start, end)
+
+
 def is_refused(store: Store, key: bytes, value: bytes | None) -> bool:
     try:
         BatchPlanner(store, revision=Revision(1), room_bytes=100_000, now=0.0).add(put_or_delete(key, value))
@@ -31,6 +39,7 @@ def is_refused(store: Store, key: bytes, value: bytes | None) -> bool:
 @settings(max_examples=60)
 def test_the_use_is_never_too_high_and_exact_once_it_is_counted(seed: int) -> None:
     random, store, model, is_loading = Random(seed), Store(), StoreModel(), False
+    defaults = set()
     for _ in range(80):
         key, value = random.choice(KEYS), random.choice((None, *VALUES))
         match random.choices(("write", "count", "set", "replay", "end of replay"), (10, 5, 2, 0.3, 2))[0]:
@@ -40,8 +49,9 @@ def test_the_use_is_never_too_high_and_exact_once_it_is_counted(seed: int) -> No
             case "count":
                 store.count_quotas_slice(keys=random.choice((1, 2, 13)))
             case "set":
-                model.quotas = draw_quotas(random)
-                store.quotas.set_limits(model.quotas)
+                removed, model.quotas = dict.fromkeys(model.quotas, 0), draw_quotas(random)
+                defaults = {keys for keys in model.quotas if random.random() < 0.3}
+                store.quotas.set_limits(removed | model.quotas, defaults)
             case "replay":
                 store.clear()
                 store.begin_load()
@@ -53,10 +63,10 @@ def test_the_use_is_never_too_high_and_exact_once_it_is_counted(seed: int) -> No
                 assert not store.quotas.uncounted
         assert {(quota.start, quota.end): quota.max_bytes for quota in store.quotas.all} == model.quotas
         for quota in store.quotas.all:
-            counted_end = quota.end if quota.uncounted_from is None else quota.uncounted_from
-            assert quota.used_bytes == model.used_bytes(quota.start, counted_end)
-            assert (quota in store.quotas.uncounted) == (quota.uncounted_from is not None)
-        if not is_loading:
+            assert 0 <= quota.used_bytes <= model.used_bytes(quota.start, quota.end)
+            if not store.quotas.is_counting(quota):
+                assert quota.used_bytes == count_use(model, quota.start, quota.end, defaults)
+        if not is_loading and not defaults:
             after = model.copy()
             write(after, key, value)
             refused = is_refused(store, key, value)

@@ -225,12 +225,12 @@ class Leader:
         store, model = self.store, self.model
         assert list(store.scan(b"", None)) == list(model.stored.items())
         assert store.size_bytes == model.size_bytes
-        assert [quota.used_bytes for quota in store.quotas.all] == [
+        assert [quota.key_bytes for quota in store.quotas.all] == [
             model.used_bytes(quota.start, quota.end) for quota in store.quotas.all
         ]
         granted = {name: lease.parts()[:3] for name, lease in store.leases.granted.items()}
         assert granted == {name: lease[:3] for name, lease in model.leases.items()}
-        keys = {name: set(model.keys_of(name)) for name in model.leases if model.keys_of(name)}
+        keys = {name: sorted(model.keys_of(name)) for name in model.leases if model.keys_of(name)}
         assert dict(store.leases.keys.items()) == keys
         sizes = {name: sum(record_bound_bytes(key, None) for key in keys[name]) for name in keys}
         assert dict(store.leases.deletion_bytes.items()) == sizes

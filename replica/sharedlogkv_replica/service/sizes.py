@@ -12,6 +12,8 @@ def measure_for(caller: Caller, store: Store) -> tuple[int, int]:
         return store.size_bytes, store.max_bytes
     readable = allowed_ranges(caller, Action.READ, b"", None)
     quotas = [quota for start, end in readable for quota in store.quotas.within(start, end)]
+    listed = {quota for quota in quotas if not quota.is_default}  # they win over the default quotas within them
+    quotas = [quota for quota in quotas if quota in listed or listed.isdisjoint(store.quotas.around(quota))]
     fullest = max(quotas, key=lambda quota: quota.used_ratio, default=None)
     return (0, 0) if fullest is None else (fullest.used_bytes, fullest.max_bytes)
 
@@ -23,7 +25,9 @@ def hide_sizes(caller: Caller, error: StoreFull) -> StoreFull:
     start, end = error.keys
     if start == end or _may_measure(caller, start, end):
         return error
-    return QuotaExceeded(f"the quota of {describe_range(start, end)} has no room; delete keys, or have it raised")
+    return QuotaExceeded(
+        f"the quota of {describe_range(start, end)} has no room; delete keys or leases, or have it raised"
+    )
 
 
 def _may_measure(caller: Caller, start: bytes, end: bytes | None) -> bool:

@@ -133,7 +133,7 @@ async def test_a_tenant_leaves_leases_and_idempotency_keys_to_the_others(store):
         await shop.call("LeaseGrant", TTL=60)
     assert await refused(shop.call("LeaseGrant", TTL=60)) == NO_SPACE
     reply = await store.ask("POST", "/v1/leases?ttl=60", authorization=bearer("shop"))
-    assert "allow 32 leases" in reply.json["detail"]
+    assert "revoke leases" in reply.json["detail"]
     await blog.call("LeaseGrant", TTL=60)
     store.replica.window.max_requests = 4
     replies = [await write(store, "shop", "t/shop/a", 0, idempotency_key=key) for key in "abca"]
@@ -182,6 +182,7 @@ async def test_each_range_that_a_role_may_write_has_the_default_quota_unless_the
         assert await refused(acme.call("LeaseGrant", TTL=60)) == NO_SPACE
         await admin.call("UserGrantRole", user="acme", role="all")
         await acme.call("LeaseGrant", TTL=60)
+        quotas[0]["usedBytes"] += 16 * 600
         async with serving(policy=policy, broker=store.broker, write_mode=WriteMode.READ_ONLY) as replayed:
             assert (await read_status(replayed))["quotas"] == quotas
         await admin.call("RoleDelete", role="acme")

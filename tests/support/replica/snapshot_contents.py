@@ -34,6 +34,7 @@ TAIL = "the records after the snapshot set it, before the replica is Ready"
 REFUSED = "a replica does not donate while it has any (`find_refusal`)"
 OWN_SECTION = "has sections and tests of its own"
 AS_COMPACTED = "is as after a compaction of the earlier terms"
+PLACED = "follows from the leases, and from where this process has placed those that name no quota"
 CLEARED_BY_ROLLOUT = "a rollout is the way to clear this warning"
 
 
@@ -66,7 +67,7 @@ DECISIONS = {
     Store: Decision(
         "_map data_bytes key_sum leases own_records quotas",
         {
-            SETTING: "max_bytes",
+            SETTING: "max_bytes quota_users",
             PROCESS: "_loader garbage skipped_records records_without_rev digests_at_headers sums_load load_base "
             "refused_bytes",
             REFUSED: "foreign",
@@ -74,18 +75,26 @@ DECISIONS = {
         },
     ),
     Leases: Decision(
-        "granted keys deletion_bytes orphans count_by_user checkpoint_count sum is_paused _index",
-        {PROCESS: "timers garbage"},
+        "granted keys deletion_bytes orphans checkpoint_count sum is_paused _index _index_by_user",
+        {PROCESS: "_quota_users timers garbage"},
     ),
-    Lease: Decision("ttl_seconds user ends_when_empty remaining_seconds checkpoint_epoch", {}),
+    Lease: Decision("ttl_seconds user ends_when_empty remaining_seconds checkpoint_epoch quota", {}),
     OwnRecords: Decision("newest sum", {}),
     RunningSum: Decision("total", {PROCESS: "cursor recounted"}),
-    Quotas: Decision("all", {SETTING: "_bounds _segments _find_writable _user_bytes", PROCESS: "uncounted"}),
-    Quota: Decision("start end max_bytes used_bytes uncounted_from", {PROCESS: "refusals"}),
-    RevisionTracker: Decision("revision leader_offset has_batch", {}),
+    Quotas: Decision(
+        "all by_id", {SETTING: "_bounds _segments _reserve", PROCESS: "uncounted", PLACED: "_lease_counts"}
+    ),
+    Quota: Decision(
+        "start end id is_default max_bytes key_bytes",
+        {SETTING: "reserve", PROCESS: "refusals", PLACED: "lease_count inner_lease_bytes"},
+    ),
+    RevisionTracker: Decision(
+        "revision leader_offset has_batch", {"_own_end _preamble_records": "matter only before the first batch"}
+    ),
     Accounts: Decision(
-        "users roles is_enabled revision size_bytes record_bytes state_offset copy_parts _is_doubt_logged _skips",
-        {PROCESS: "changes is_loaded is_complete trusted_from kept_copies"},
+        "users roles is_enabled revision size_bytes record_bytes state_offset copy_parts _is_doubt_logged _skips "
+        "members",
+        {PROCESS: "changes is_loaded is_complete trusted_from kept_copies _summaries"},
     ),
     AnnouncedUrls: Decision("_announcements", {PROCESS: "_silent_rounds"}),
     OwnershipTracker: Decision(

@@ -4,9 +4,8 @@ import itertools
 
 from sharedlogkv_replica.core.lease.lease_records import Lease, encode_lease
 from sharedlogkv_replica.core.lease.lease_timers import EXPIRY_RETRY_SECONDS, MAX_CHECKPOINT_SECONDS, LeaseTimers
-from sharedlogkv_replica.core.lease.leases import Leases
 from sharedlogkv_replica.core.records import LeaseId
-from sharedlogkv_replica.core.storage.garbage import Garbage
+from sharedlogkv_replica.core.storage.store import Store
 
 A, B, C = (LeaseId(digit * 16) for digit in "abc")
 EPOCH = 7
@@ -17,7 +16,7 @@ class Leader:
     """Leases and their timers."""
 
     def __init__(self, *leases: tuple[LeaseId, int]) -> None:
-        self.leases = Leases(Garbage())
+        self.leases = Store().leases
         for lease_id, ttl_seconds in leases:
             self.grant(lease_id, ttl_seconds)
         self.timers = self.leases.start_timers(EPOCH)

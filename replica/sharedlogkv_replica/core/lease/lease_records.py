@@ -22,30 +22,47 @@ class Lease(ValueObject):
         ends_when_empty: True if the lease ends when its last key is deleted or leaves it.
         remaining_seconds: the time that was left at the checkpoint, rounded up.
         checkpoint_epoch: epoch of the checkpoint (`core/lease/checkpoint_epoch.py`); 0 if the lease has no checkpoint.
+        quota: id of the quota that pays for the lease (`core/tenants/quota_users.py`); empty if none is named. Earlier
+            releases drop it, so it is no part of the digest.
     """
 
-    __slots__ = ("checkpoint_epoch", "ends_when_empty", "remaining_seconds", "ttl_seconds", "user")
+    __slots__ = ("checkpoint_epoch", "ends_when_empty", "quota", "remaining_seconds", "ttl_seconds", "user")
 
     def __init__(
-        self, ttl_seconds: int, user: str, ends_when_empty: bool, remaining_seconds: int = 0, checkpoint_epoch: int = 0
+        self,
+        ttl_seconds: int,
+        user: str,
+        ends_when_empty: bool,
+        remaining_seconds: int = 0,
+        checkpoint_epoch: int = 0,
+        *,
+        quota: str = "",
     ) -> None:
         self.ttl_seconds: Final = ttl_seconds
         self.user: Final = user
         self.ends_when_empty: Final = ends_when_empty
         self.remaining_seconds: Final = remaining_seconds
         self.checkpoint_epoch: Final = checkpoint_epoch
+        self.quota: Final = quota
 
     def parts(self) -> tuple[object, ...]:
         """See `ValueObject`."""
-        return self.ttl_seconds, self.user, self.ends_when_empty, self.remaining_seconds, self.checkpoint_epoch
+        return (
+            self.ttl_seconds,
+            self.user,
+            self.ends_when_empty,
+            self.remaining_seconds,
+            self.checkpoint_epoch,
+            self.quota,
+        )
 
     def with_checkpoint(self, remaining_seconds: int, epoch: int) -> "Lease":
         """Return this lease with a new checkpoint."""
-        return Lease(self.ttl_seconds, self.user, self.ends_when_empty, remaining_seconds, epoch)
+        return Lease(self.ttl_seconds, self.user, self.ends_when_empty, remaining_seconds, epoch, quota=self.quota)
 
     def without_checkpoint(self) -> "Lease":
         """Return this lease as it was granted."""
-        return Lease(self.ttl_seconds, self.user, self.ends_when_empty)
+        return Lease(self.ttl_seconds, self.user, self.ends_when_empty, quota=self.quota)
 
 
 def lease_key(lease_id: LeaseId) -> bytes:
@@ -65,6 +82,8 @@ def encode_lease(lease_id: LeaseId, lease: Lease | None) -> Entry:
     fields = {"ttl": lease.ttl_seconds, "user": lease.user, "endsWhenEmpty": lease.ends_when_empty}
     if lease.checkpoint_epoch:
         fields |= {"remaining": lease.remaining_seconds, "checkpointEpoch": lease.checkpoint_epoch}
+    if lease.quota:
+        fields["quota"] = lease.quota
     return Entry(lease_key(lease_id), orjson.dumps(fields))
 
 
@@ -78,7 +97,8 @@ def decode_lease(value: bytes) -> Lease | None:
     """Return the lease in the value of a record; None if the value has an unknown form."""
     try:
         fields = orjson.loads(value)
-        lease = Lease(int(fields["ttl"]), sys.intern(str(fields["user"])), bool(fields["endsWhenEmpty"]))
+        user, quota = sys.intern(str(fields["user"])), sys.intern(str(fields.get("quota", "")))
+        lease = Lease(int(fields["ttl"]), user, bool(fields["endsWhenEmpty"]), quota=quota)
         if "checkpointEpoch" in fields:
             lease = lease.with_checkpoint(int(fields["remaining"]), int(fields["checkpointEpoch"]))
     except (KeyError, TypeError, ValueError):  # orjson's error is a ValueError

@@ -16,6 +16,7 @@ but it never ends early. tests/models/Lease.tla checks this rule. The idea of ch
 When a lease ends, the leader deletes its keys in one ordinary transaction. Followers never look at a clock.
 """
 
+from bisect import bisect_left, insort
 from collections.abc import Iterator
 from typing import Final, final
 
@@ -27,6 +28,7 @@ from sharedlogkv_replica.core.storage.entry_hash import RunningSum
 from sharedlogkv_replica.core.storage.garbage import Garbage, untrack
 from sharedlogkv_replica.core.storage.key_index import KeyIndex
 from sharedlogkv_replica.core.storage.sharded_dict import ShardedDict
+from sharedlogkv_replica.core.tenants.quota_users import QuotaUsers
 
 MIN_TTL_SECONDS: Final = 2
 MAX_TTL_SECONDS: Final = 365 * 24 * 3600
@@ -42,11 +44,10 @@ class Leases:
 
     Attributes:
         granted: the leases that have not ended.
-        keys: the keys of each lease that has any.
+        keys: the keys of each lease that has any, in byte order.
         deletion_bytes: for the same leases, the room that the deletions of their keys need in a batch.
         orphans: leases that have ended, and still have keys. A leader of version 1 (`LEADER_VERSION`) does not delete
             the keys that begin with a zero byte.
-        count_by_user: number of granted leases of each user that has any.
         checkpoint_count: number of leases with a checkpoint.
         sum: the sum of the hashes of the granted leases.
         timers: the deadlines; None unless this replica leads.
@@ -54,30 +55,36 @@ class Leases:
         garbage: the containers that are no longer used.
     """
 
-    def __init__(self, garbage: Garbage) -> None:
+    def __init__(self, garbage: Garbage, quota_users: QuotaUsers) -> None:
         self.granted: Final[ShardedDict[LeaseId, Lease]] = ShardedDict()
-        self.keys: Final[ShardedDict[LeaseId, set[bytes]]] = ShardedDict()
+        self.keys: Final[ShardedDict[LeaseId, list[bytes]]] = ShardedDict()
         self.deletion_bytes: Final[ShardedDict[LeaseId, int]] = ShardedDict()
         self.orphans: Final[dict[LeaseId, None]] = {}
-        self.count_by_user: Final[dict[str, int]] = {}
         self.checkpoint_count = 0
         self.sum: Final = RunningSum()
         self.timers: LeaseTimers | None = None
         self.is_paused = False
         self.garbage: Final = garbage
-        self._index = KeyIndex(_RecordKeys(self.granted))
+        self._quota_users = quota_users
+        self._index = KeyIndex(_RecordKeys(self.granted, None))
+        self._index_by_user: Final[dict[str, KeyIndex]] = {}
 
     def apply(self, key: bytes, value: bytes | None) -> None:
         """Apply a record whose key begins with `LEASE_KEY_PREFIX`."""
         lease_id, lease = parse_lease_key(key), None if value is None else decode_lease(value)
         previous = self.granted.pop(lease_id) if lease is None else self.granted.put(lease_id, lease)
+        self._charge(previous, lease)
         if previous is not None:
             self._count(key, previous, -1)
+            if lease is None or lease.user != previous.user:
+                self._remove_from_user(previous.user, key)
         if lease is None:
             self._end(lease_id, key, was_granted=previous is not None)
             return
         untrack(lease)
         self._count(key, lease, 1)
+        if previous is None or previous.user != lease.user:
+            self._add_to_user(lease.user, key)
         if previous is None:
             self._index.add(key)
             self.orphans.pop(lease_id, None)
@@ -88,10 +95,23 @@ class Leases:
         self.sum.add(key, growth * hash_lease(key, lease))
         if lease.checkpoint_epoch:
             self.checkpoint_count += growth
-        if count := self.count_by_user.get(lease.user, 0) + growth:
-            self.count_by_user[lease.user] = count
-        else:
-            del self.count_by_user[lease.user]
+
+    def _charge(self, previous: Lease | None, lease: Lease | None) -> None:
+        if lease is not None:  # first, so that a checkpoint leaves a placed lease at its quota
+            self._quota_users.add_lease(lease.user, lease.quota)
+        if previous is not None:
+            self._quota_users.remove_lease(previous.user, previous.quota)
+
+    def _add_to_user(self, user: str, key: bytes) -> None:
+        if user not in self._index_by_user:
+            self._index_by_user[user] = KeyIndex(_RecordKeys(self.granted, user))
+        self._index_by_user[user].add(key)
+
+    def _remove_from_user(self, user: str, key: bytes) -> None:
+        index = self._index_by_user[user]
+        index.discard(key)
+        if index.is_empty:
+            del self._index_by_user[user]
 
     def _end(self, lease_id: LeaseId, key: bytes, *, was_granted: bool) -> None:
         if was_granted:
@@ -105,11 +125,17 @@ class Leases:
         """Add a key to a lease. After compaction, the lease's record may come later, or may be gone."""
         keys = self.keys.get(lease_id)
         if keys is None:
-            keys = set()
+            keys = []
             untrack(keys)
             self.keys.put(lease_id, keys)
-        keys.add(key)
+        insort(keys, key)
         self.deletion_bytes.put(lease_id, (self.deletion_bytes.get(lease_id) or 0) + record_bound_bytes(key, None))
+
+    def has_key(self, lease_id: LeaseId, key: bytes) -> bool:
+        """Return whether a key is attached to a lease."""
+        keys = self.keys.get(lease_id) or []
+        at = bisect_left(keys, key)
+        return at < len(keys) and keys[at] == key
 
     def find_lost(self, shard: int) -> list[LeaseId]:
         """Return the leases in a shard of `keys` that have neither a grant nor an end in the map."""
@@ -119,7 +145,8 @@ class Leases:
         """Remove a key from its lease."""
         keys, size_bytes = self.keys.get(lease_id), self.deletion_bytes.get(lease_id) or 0
         assert keys is not None, "the key was attached"
-        keys.remove(key)
+        removed = keys.pop(bisect_left(keys, key))
+        assert removed == key, "the key was attached to this lease"
         if keys:
             self.deletion_bytes.put(lease_id, size_bytes - record_bound_bytes(key, None))
         else:
@@ -133,9 +160,12 @@ class Leases:
         assert len(self.keys) == len(self.deletion_bytes), "each lease with keys has a size"
         assert len(self.orphans) <= len(self.keys) <= key_count, "orphans have keys, and a key has at most one lease"
 
-    def scan(self, after: LeaseId) -> Iterator[tuple[LeaseId, Lease]]:
-        """Yield the leases with an id above `after`, in order. The map must not change meanwhile."""
-        for key in self._index.scan(lease_key(after) + b"\x00", None):
+    def scan(self, after: LeaseId, user: str | None = None) -> Iterator[tuple[LeaseId, Lease]]:
+        """Yield the leases above the id `after` in order, of one user or of all. The map must not change meanwhile."""
+        index = self._index if user is None else self._index_by_user.get(user)
+        if index is None:
+            return
+        for key in index.scan(lease_key(after) + b"\x00", None):
             lease_id = parse_lease_key(key)
             lease = self.granted.get(lease_id)
             assert lease is not None, "the index has only granted leases"
@@ -160,18 +190,23 @@ class Leases:
         self.keys.clear(self.garbage)
         self.deletion_bytes.clear(self.garbage)
         self._index.clear(self.garbage)
+        for index in self._index_by_user.values():
+            index.clear(self.garbage)
+        self._index_by_user.clear()
         self.orphans.clear()
-        self.count_by_user.clear()
+        self._quota_users.clear()
         self.sum.clear()
         self.checkpoint_count = 0
 
 
 @final
 class _RecordKeys:
-    """The keys of the records of the granted leases."""
+    """The keys of the records of the granted leases, of one user or of all."""
 
-    def __init__(self, granted: ShardedDict[LeaseId, Lease]) -> None:
+    def __init__(self, granted: ShardedDict[LeaseId, Lease], user: str | None) -> None:
         self._granted = granted
+        self._user = user
 
     def __contains__(self, key: object) -> bool:
-        return isinstance(key, bytes) and parse_lease_key(key) in self._granted
+        lease = self._granted.get(parse_lease_key(key)) if isinstance(key, bytes) else None
+        return lease is not None and (self._user is None or lease.user == self._user)

@@ -18,7 +18,8 @@ from sharedlogkv_replica.core.lease.lease_records import LEASE_KEY_PREFIX
 from sharedlogkv_replica.core.records import Batch, LogRecord, Position
 from sharedlogkv_replica.core.revisions import is_rev
 from sharedlogkv_replica.core.storage.sharded_dict import SHARDS, shard_of
-from sharedlogkv_replica.core.storage.store import LEASE_OVERHEAD_BYTES, entry_size
+from sharedlogkv_replica.core.storage.store import entry_size
+from sharedlogkv_replica.core.tenants.quotas import LEASE_OVERHEAD_BYTES
 
 SCAN_KEY_BYTES: Final = 250
 """Approximate memory that a scan takes for each key, beside the key."""

@@ -23,7 +23,8 @@ from sharedlogkv_replica.core.storage.foreign_records import ForeignRecords
 from sharedlogkv_replica.core.storage.garbage import Garbage
 from sharedlogkv_replica.core.storage.own_records import OwnRecords
 from sharedlogkv_replica.core.storage.sorted_map import SortedMap
-from sharedlogkv_replica.core.tenants.quotas import Quota, Quotas
+from sharedlogkv_replica.core.tenants.quota_users import QuotaUsers
+from sharedlogkv_replica.core.tenants.quotas import LEASE_OVERHEAD_BYTES, Quotas
 
 Event: TypeAlias = tuple[bytes, bytes, bytes | None, WithOrigin | None, PackedOrigin]
 """One change of the map: key, header `slkv-rev`, value (None for a deletion), the replaced entry, and origin."""
@@ -38,9 +39,6 @@ _KEY_MEMORY_BYTES: Final = 38  # approximate memory that this map takes for each
 
 APPEND_RECORDS: Final = 500
 """From this number of records on, `apply` packs whole blocks while each key is above all others, as in a restore."""
-
-LEASE_OVERHEAD_BYTES: Final = 600
-"""Approximate memory that a lease takes, with its timer and its set of keys."""
 
 NO_LIMIT: Final = 1 << 60
 
@@ -70,6 +68,7 @@ class Store:
         sums_load: set it for the last records of a load. Then `key_sum` has the changes from there on.
         load_base: once this load has ended, the part of the key sum that its `digests_at_headers` have lacked.
         quotas: the limits of ranges, and their use. The planner checks them too. `clear` keeps the limits.
+        quota_users: the quotas of each user.
         garbage: the containers of a cleared map. The follower frees them.
     """
 
@@ -86,6 +85,7 @@ class Store:
         "load_base",
         "max_bytes",
         "own_records",
+        "quota_users",
         "quotas",
         "records_without_rev",
         "refused_bytes",
@@ -104,13 +104,14 @@ class Store:
         self.left_out = LeftOutRecords()
         self.records_without_rev = 0
         self.foreign = ForeignRecords()
-        self.leases = Leases(self.garbage)
+        self.quotas = Quotas(max_bytes)
+        self.quota_users = QuotaUsers(self.quotas)
+        self.leases = Leases(self.garbage, self.quota_users)
         self.own_records = OwnRecords()
         self.key_sum = RunningSum()
         self.digests_at_headers: dict[Offset, Sums] = {}
         self.sums_load = False
         self.load_base = 0
-        self.quotas = Quotas()
 
     def __len__(self) -> int:
         return len(self._map) if self._loader is None else len(self._loader)
@@ -271,23 +272,20 @@ class Store:
         if self._loader is not None:
             return False
         while uncounted and keys > 0:
-            quota = uncounted.popleft()
-            keys -= _COUNT_START_KEYS + self._count_keys(quota, keys)
-            if quota.uncounted_from is not None:
-                uncounted.append(quota)
+            keys -= _COUNT_START_KEYS + self._count_keys(keys)
         return bool(uncounted)
 
-    def _count_keys(self, quota: Quota, limit: int) -> int:
-        """Add up to `limit` further keys to the use of a quota, and return their number."""
-        assert quota.uncounted_from is not None, "the quota has uncounted keys"
-        count = 0
-        for key, found in self._map.scan(quota.uncounted_from, quota.end):
+    def _count_keys(self, limit: int) -> int:
+        """Count up to `limit` keys of the first uncounted segment, and return their number."""
+        segment = self.quotas.uncounted[0]
+        count = size_bytes = 0
+        for key, found in self._map.scan(segment.start, segment.end):
             if count == limit:
-                quota.uncounted_from = key
+                self.quotas.note_counted(size_bytes, key)
                 return count
-            quota.used_bytes += entry_size(key, found[1])
+            size_bytes += entry_size(key, found[1])
             count += 1
-        quota.uncounted_from = None
+        self.quotas.note_counted(size_bytes, None)
         return count
 
     def _sorted(self) -> SortedMap:
@@ -308,7 +306,7 @@ class Store:
         self.leases.clear()
         self.own_records.clear()
         self.key_sum.clear()
-        self.quotas.note_empty_map()
+        self.quotas.clear()
 
     def scan_visible(self, start: bytes, end: bytes | None) -> Iterable[tuple[bytes, Versioned]]:
         """Return the result of `scan` as clients see it: a foreign record has `FOREIGN_REV`."""

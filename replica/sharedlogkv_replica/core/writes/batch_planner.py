@@ -53,7 +53,7 @@ from sharedlogkv_replica.core.writes.account_planner import plan_account_change
 from sharedlogkv_replica.core.writes.branch_planner import BranchPlanner
 from sharedlogkv_replica.core.writes.branches import Branch, Item, StepResult
 from sharedlogkv_replica.core.writes.draft import Draft
-from sharedlogkv_replica.core.writes.record_writer import RecordWriter
+from sharedlogkv_replica.core.writes.record_writer import LeaseUse, RecordWriter
 from sharedlogkv_replica.core.writes.restore_planner import RESTORING, RestorePlanner
 from sharedlogkv_replica.core.writes.restores import BeginRestore, FinishRestore, LoadBackup, RestoreStep
 from sharedlogkv_replica.core.writes.transactions import (
@@ -372,12 +372,12 @@ class BatchPlanner:
         elif isinstance(operation, KeepLeaseAlive):
             return self._keep_alive(operation.lease, transaction)
         elif isinstance(operation, DescribeLease):
-            lease = self._writer.require_lease(operation.lease, transaction)
+            lease = self._writer.require_lease(operation.lease, None if operation.of_any_user else transaction)
             return self._describe_lease(operation.lease, lease, tuple(self._draft.keys_of_lease(operation.lease)))
         elif isinstance(operation, ReadLeaseTtl):
             return self._describe_lease(operation.lease, self._writer.require_lease(operation.lease, None), ())
         elif isinstance(operation, RevokeLease):
-            self._writer.require_lease_and_keys(operation.lease, transaction)
+            self._writer.require_lease(operation.lease, transaction, LeaseUse.REVOKE)
             self._end_lease(operation.lease)
         elif isinstance(operation, ExpireLease):
             self._expire(operation.lease)
@@ -444,12 +444,13 @@ class BatchPlanner:
         """Grant a lease. If it is made for a key, it ends with its last key."""
         if self._draft.get_lease(lease_id) is not None:
             raise InvalidTransaction(f"the lease {lease_id} exists already; use a new Idempotency-Key")
-        quota = self._store.quota_users.choose_payer(user, key)
+        ledger = self._draft.quota_ledger
+        quota = "" if ledger is None else ledger.choose_payer(user, key)
         self._draft.write_lease(lease_id, Lease(ttl_seconds, user, ends_when_empty=key is not None, quota=quota))
 
     def _keep_alive(self, lease_id: LeaseId, transaction: Transaction) -> LeaseState:
         """Extend the lease. This is not undone if the batch fails, because a lease may last longer than promised."""
-        lease = self._writer.require_lease_and_keys(lease_id, transaction)
+        lease = self._writer.require_lease(lease_id, transaction, LeaseUse.KEEP_ALIVE)
         if self._timers is not None and not self._draft.has_ended(lease_id):
             self._timers.extend(lease_id, self._now + lease.ttl_seconds)
         if lease.checkpoint_epoch:  # of any epoch, because the next leader may continue an earlier one

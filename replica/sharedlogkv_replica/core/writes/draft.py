@@ -4,9 +4,11 @@ The draft only stores the differences. The map itself changes when the batch is 
 """
 
 import heapq
+from bisect import insort
 from collections.abc import Iterator
 from typing import Final, final
 
+from sharedlogkv_replica.core.access.authorization import KeyRanges
 from sharedlogkv_replica.core.control_records import Compaction, encode_control_record
 from sharedlogkv_replica.core.lease.lease_records import Lease, encode_lease
 from sharedlogkv_replica.core.records import Entry, LeaseId, Revision, entry_bound_bytes
@@ -52,6 +54,9 @@ class Draft:
         self._ended_at: dict[LeaseId, int] = {}  # index of the first entry that ends a lease
         self._leases: dict[LeaseId, Lease | None] = {}
         self._deletion_bytes: dict[LeaseId, int] = {}  # differences to `Leases.deletion_bytes`
+        # The keys that have joined and left each lease, in byte order, as often as they did so:
+        self._attached: dict[LeaseId, list[bytes]] = {}
+        self._detached: dict[LeaseId, list[bytes]] = {}
         # The state at `begin`:
         self._entries_at_begin = self._entries_bytes_at_begin = self._logged_bytes_at_begin = 0
         self._undo_keys: list[tuple[bytes, Versioned | None]] = []
@@ -109,6 +114,13 @@ class Draft:
             self.scanned_changes += len(self._written)
             keys += [key for key in self._written if (found := self._keys[key]) and lease_of(found[0]) == lease_id]
         return sorted(keys)
+
+    def count_keys_of_lease(self, lease_id: LeaseId, ranges: KeyRanges) -> tuple[int, int]:
+        """Return the numbers of a lease's keys inside and outside of `ranges`, without visiting each key."""
+        stored = self._store.leases.keys.get(lease_id) or []
+        attached, detached = self._attached.get(lease_id) or [], self._detached.get(lease_id) or []
+        inside = ranges.count(stored) + ranges.count(attached) - ranges.count(detached)
+        return inside, len(stored) + len(attached) - len(detached) - inside
 
     def deletion_bytes(self, lease_id: LeaseId) -> int:
         """Return the room that the deletions of a lease's keys need in a batch; 0 if it has no keys."""
@@ -197,6 +209,7 @@ class Draft:
             self.size_bytes -= entry_size(key, old[1])
             if lease_id := lease_of(old[0]):
                 self._add_deletion_bytes(lease_id, -record_bound_bytes(key, None))
+                insort(self._detached.setdefault(lease_id, []), key)
                 self.leases_that_lost_keys.append(lease_id)
         if new is None:
             self._written.discard(key)
@@ -205,6 +218,7 @@ class Draft:
             self.size_bytes += entry_size(key, new[1])
             if lease_id := lease_of(new[0]):
                 self._add_deletion_bytes(lease_id, record_bound_bytes(key, None))
+                insort(self._attached.setdefault(lease_id, []), key)
         if self.quota_ledger is not None:
             self.quota_ledger.add_bytes(key, self.size_bytes - size_before)
 

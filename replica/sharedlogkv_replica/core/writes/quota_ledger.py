@@ -3,75 +3,100 @@
 Only the net effect of a transaction counts. It fails if it makes the keys of a range larger, and leaves them above
 their quota. So a deletion always passes, and so does a write that keeps the size, even in a range above its quota.
 
-A lease has no range, but takes memory even without keys. So if a user may write only keys with a quota, its leases
-have a limit of their own: they may take as many bytes as these quotas allow for keys.
+`core/tenants/quota_users.py` says which default quotas bind a user, and which quota pays for a lease.
 """
 
-from typing import Final, final
+from typing import final
 
-from sharedlogkv_replica.core.storage.store import LEASE_OVERHEAD_BYTES, Store, prefix_end
-from sharedlogkv_replica.core.tenants.quotas import Quota
+from sharedlogkv_replica.core.lease.lease_records import Lease
+from sharedlogkv_replica.core.storage.store import Store, prefix_end
+from sharedlogkv_replica.core.tenants.quotas import LEASE_OVERHEAD_BYTES, Quota, Segment, measure_leases
 from sharedlogkv_replica.errors import QuotaExceeded, printable
-
-MIN_USER_LEASES: Final = 32
-"""A user may have this many leases, however low its quotas are."""
 
 
 @final
 class QuotaLedger:
-    """The growth of each quota's use, and of each user's leases, by the changes of a draft."""
+    """The growth of each quota's bytes and leases by the changes of a draft."""
 
     def __init__(self, store: Store) -> None:
         self._quotas = store.quotas
-        self._leases = store.leases
+        self._users = store.quota_users
         self._bytes: dict[Quota, int] = {}
-        self._lease_counts: dict[str, int] = {}
+        self._lease_counts: dict[Quota, int] = {}
         # The same at `begin`, for those that have changed since:
         self._bytes_at_begin: dict[Quota, int] = {}
-        self._lease_counts_at_begin: dict[str, int] = {}
+        self._lease_counts_at_begin: dict[Quota, int] = {}
+        self._segment_bytes: dict[Segment, int] = {}  # growth since `begin`
 
     def begin(self) -> None:
         """Begin a transaction."""
         self._bytes_at_begin.clear()
         self._lease_counts_at_begin.clear()
+        self._segment_bytes.clear()
 
     def add_bytes(self, key: bytes, growth_bytes: int) -> None:
         """Note that a key has grown, or shrunk."""
-        for quota in self._quotas.of_key(key):
-            before = self._bytes.get(quota, 0)
-            self._bytes_at_begin.setdefault(quota, before)
-            self._bytes[quota] = before + growth_bytes
+        segment = self._quotas.segment_of(key)
+        self._segment_bytes[segment] = self._segment_bytes.get(segment, 0) + growth_bytes
+        for quota in segment.quotas:
+            self._grow(quota, growth_bytes)
 
-    def add_leases(self, user: str, growth: int) -> None:
-        """Note that a user has got leases, or lost some."""
-        before = self._lease_counts.get(user, 0)
-        self._lease_counts_at_begin.setdefault(user, before)
-        self._lease_counts[user] = before + growth
+    def choose_payer(self, user: str, key: bytes | None) -> str:
+        """Return the result of `QuotaUsers.choose_payer` after the leases of the draft."""
+        return self._users.choose_payer(user, key, self._lease_counts)
 
-    def check(self) -> None:
-        """Raise `QuotaExceeded` unless the changes since `begin` fit."""
+    def add_leases(self, lease: Lease, growth: int) -> None:
+        """Note that a lease has begun (1), or ended (-1)."""
+        quota = self._users.find_payer(lease.user, lease.quota)
+        if quota is None:
+            return
+        before = self._lease_counts.get(quota, 0)
+        self._lease_counts_at_begin.setdefault(quota, before)
+        self._lease_counts[quota] = before + growth
+        count = quota.lease_count + before
+        for outer in self._quotas.around(quota):
+            if not outer.is_default:
+                self._grow(outer, measure_leases(count + growth) - measure_leases(count))
+
+    def _grow(self, quota: Quota, growth_bytes: int) -> None:
+        before = self._bytes.get(quota, 0)
+        self._bytes_at_begin.setdefault(quota, before)
+        self._bytes[quota] = before + growth_bytes
+
+    def check(self, user: str) -> None:
+        """Raise `QuotaExceeded` unless the changes of `user` since `begin` fit."""
         for quota, before in self._bytes_at_begin.items():
-            used_bytes, growth_bytes = quota.used_bytes + before, self._bytes[quota] - before
-            if growth_bytes > 0 and used_bytes + growth_bytes > quota.max_bytes:
-                quota.refusals += 1
-                at_least = "" if quota.uncounted_from is None else "at least "
-                raise QuotaExceeded(
-                    f"{describe_range(quota.start, quota.end)} uses {at_least}{used_bytes} bytes, and the write would "
-                    f"add {growth_bytes}; its quota is {quota.max_bytes}; delete keys, or have the quota raised",
-                    (quota.start, quota.end),
-                )
-        for user, before in self._lease_counts_at_begin.items():
-            if self._lease_counts[user] > before:
-                self._check_leases(user)
+            if not quota.is_default and self._bytes[quota] > before and self._is_exceeded(quota):
+                raise self._refuse(quota, self._bytes[quota] - before)
+        # By segment, or keys could enter through one of two overlapping quotas, and move on into the full one.
+        for segment, growth_bytes in self._segment_bytes.items():
+            if growth_bytes > 0 and any(each.is_default and self._is_exceeded(each) for each in segment.quotas):
+                quotas = self._users.find_open(user, segment)
+                if quotas and all(each.is_default and self._is_exceeded(each) for each in quotas):
+                    raise self._refuse(quotas[0], growth_bytes)
+        for quota, before in self._lease_counts_at_begin.items():
+            added, reserve = self._lease_counts[quota], quota.reserve.leases
+            needs_room = added > before and quota.lease_count + added > reserve
+            if needs_room and self._measure(quota, reserve) > quota.max_bytes:
+                raise self._refuse(quota, LEASE_OVERHEAD_BYTES * (added - before))
 
-    def _check_leases(self, user: str) -> None:
-        user_bytes = self._quotas.user_bytes(user)
-        limit = max(MIN_USER_LEASES, user_bytes // LEASE_OVERHEAD_BYTES)
-        if user_bytes and self._leases.count_by_user.get(user, 0) + self._lease_counts[user] > limit:
-            raise QuotaExceeded(
-                f"the quotas of the user {user!r} allow {limit} leases; revoke leases, let keys share one, or have a "
-                "quota raised"
-            )
+    def _measure(self, quota: Quota, free_leases: int) -> int:
+        lease_count = quota.lease_count + self._lease_counts.get(quota, 0)
+        return quota.measure(lease_count, free_leases) + self._bytes.get(quota, 0)
+
+    def _is_exceeded(self, quota: Quota) -> bool:
+        return self._measure(quota, quota.reserve.leases // 2) > quota.max_bytes
+
+    def _refuse(self, quota: Quota, growth_bytes: int) -> QuotaExceeded:
+        quota.refusals += 1
+        used_bytes = self._measure(quota, quota.reserve.leases // 2) - growth_bytes
+        at_least = "at least " if self._quotas.is_counting(quota) else ""
+        leases = ", revoke leases" if quota.used_bytes > quota.key_bytes else ""
+        return QuotaExceeded(
+            f"{describe_range(quota.start, quota.end)} uses {at_least}{used_bytes} bytes, and the write would add "
+            f"{growth_bytes}; its quota is {quota.max_bytes}; delete keys{leases}, or have the quota raised",
+            (quota.start, quota.end),
+        )
 
 
 def describe_range(start: bytes, end: bytes | None) -> str:

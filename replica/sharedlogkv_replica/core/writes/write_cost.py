@@ -12,7 +12,8 @@ from collections.abc import Iterable
 from typing import Final, final
 
 from sharedlogkv_replica.core.revisions import record_bound_bytes
-from sharedlogkv_replica.core.storage.store import LEASE_OVERHEAD_BYTES, Store, prefix_end
+from sharedlogkv_replica.core.storage.store import Store, prefix_end
+from sharedlogkv_replica.core.tenants.quotas import LEASE_OVERHEAD_BYTES
 from sharedlogkv_replica.core.writes.branches import ONE_KEY, Branch, DeleteRange, Update
 from sharedlogkv_replica.core.writes.transactions import Delete, GrantLease, Put, RevokeLease, Transaction
 
@@ -60,7 +61,7 @@ class WriteCost:
             elif isinstance(each, DeleteRange):
                 size_bytes += self._measure_range(each.key, each.end)
             elif isinstance(each, RevokeLease):
-                size_bytes += sum([self._measure_key(key) for key in self._store.leases.keys.get(each.lease) or set()])
+                size_bytes += sum([self._measure_key(key) for key in self._store.leases.keys.get(each.lease) or []])
             elif isinstance(each, Branch):
                 size_bytes += max(self._sum(each.then), self._sum(each.otherwise))
         return size_bytes

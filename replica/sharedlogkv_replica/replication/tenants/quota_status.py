@@ -19,6 +19,8 @@ def describe_quotas(quotas: Quotas) -> dict[str, object]:
     size_bytes = 0
     for quota in heapq.nlargest(SHOWN_QUOTAS, quotas.all, key=lambda quota: quota.used_ratio):
         item = _describe(quota)
+        if quotas.is_counting(quota):
+            item["counting"] = True
         size_bytes += len(orjson.dumps(item))
         if size_bytes > SHOWN_BYTES:
             break
@@ -37,10 +39,7 @@ def _describe(quota: Quota) -> dict[str, object]:
     item: dict[str, object] = {"prefix": _to_text(quota.start)}
     if quota.end != prefix_end(quota.start):
         item["rangeEnd"] = _to_text(quota.end or b"")
-    item |= {"usedBytes": quota.used_bytes, "maxBytes": quota.max_bytes}
-    if quota.uncounted_from is not None:
-        item["counting"] = True
-    return item
+    return item | {"usedBytes": quota.used_bytes, "maxBytes": quota.max_bytes}
 
 
 def _to_text(key: bytes) -> str:
