@@ -30,7 +30,7 @@ def list_long_stages(options: Options) -> list[LongStage]:
     demos = [make("demo", 300), make("demo-undo", 60), make("demo-kubernetes", 180)]
     own_compiler = ("image", "--tag", "localhost/sharedlogkv:standalone", "--build-arg", "COMPILE=1")
     return [
-        LongStage("compiled", (*local, builds.S3_SERVER), [suites.compiled(suites.with_broker(all_local))]),
+        LongStage("compiled", (*local, builds.AGE, builds.S3_SERVER), [suites.compiled(suites.with_broker(all_local))]),
         LongStage("newest-python", (builds.VENV, builds.NEWEST_VENV), [suites.on_newest_python(clients)]),
         LongStage("etcd", (*local, *builds.ETCD_PROGRAMS, builds.ETCD_SUITES), [etcd]),
         LongStage(

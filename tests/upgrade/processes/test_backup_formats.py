@@ -1,16 +1,18 @@
 """Backups pass between today and the last release without users from etcd's API."""
 
+import base64
 import subprocess
 from contextlib import contextmanager
 
 import pytest
 
+from sharedlogkv.cli.backup.age_keys import derive_recipient, generate_identity
 from tests.bench.programs import free_port
 from tests.support.replica.cli import build_environ
 from tests.support.replica.client import ReplicaClient
 from tests.support.replica.contents import fill, read_values
 from tests.support.replica.process import ENVIRONMENT, leading
-from tests.upgrade.releases import RELEASE_0_2, for_each
+from tests.upgrade.releases import RELEASE_0_2, RELEASE_0_3, for_each
 from tools.commands import CommandFailed, run
 
 
@@ -59,3 +61,32 @@ def test_the_release_saves_the_keys_of_any_store_and_restores_no_backup_with_use
         assert read_values(old) == read_values(new)
         assert "saved 3 keys" in slkv(today, old, "backup", str(tmp_path / "old"))
         assert "saved 3 keys" in slkv(today, old, "backup", str(tmp_path / "memory"), "--consistency=eventual")
+
+
+@for_each([RELEASE_0_2, RELEASE_0_3], slow=[RELEASE_0_2, RELEASE_0_3])
+def test_the_release_neither_reads_nor_deletes_an_encrypted_backup(release, tmp_path):
+    earlier = build_environ(PYTHONPATH=str(release.unpack() / "client"))
+    recipient = f"--recipient={derive_recipient(generate_identity())}"
+    with serving(release) as url:
+        backup = "slkv", "backup", f"{tmp_path}/", f"--url={url}", "--timeout=60s"
+        run(*backup, recipient, environ=build_environ())
+        (path,) = tmp_path.iterdir()
+        with pytest.raises(CommandFailed, match=r"has the format version 3|is not a backup"):
+            run("slkv", "restore", str(path), f"--url={url}", environ=earlier)
+        with pytest.raises(CommandFailed, match="unrecognized arguments: --recipient="):
+            run(*backup, recipient, environ=earlier)
+        fill(url, 3)
+        run(*backup, "--keep=1", environ=earlier)
+    assert sorted(each.suffix for each in tmp_path.iterdir()) == [".age", ".gz"]
+
+
+@for_each([RELEASE_0_2, RELEASE_0_3], slow=[RELEASE_0_2, RELEASE_0_3])
+def test_the_release_gets_no_backup_of_an_encrypted_store(release, tmp_path):
+    earlier, path = build_environ(PYTHONPATH=str(release.unpack() / "client")), tmp_path / "backups/plain"
+    (tmp_path / "first").write_bytes(base64.b64encode(bytes(range(32))))
+    with (
+        leading(f"--encryption-keys-dir={tmp_path}", "--encryption-key=first") as replica,
+        pytest.raises(CommandFailed, match="the store is encrypted"),
+    ):
+        run("slkv", "backup", str(path), f"--url=http://127.0.0.1:{replica.http_port}", environ=earlier)
+    assert not path.parent.exists()

@@ -1,0 +1,70 @@
+"""The keys of encrypted backups, as people save and mistake them."""
+
+import sys
+from argparse import Namespace
+
+import pytest
+
+from sharedlogkv.cli.backup.age_keys import NO_KEYS, derive_recipient, generate_identity, read_age_keys
+from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+
+PRIVATE, OTHER = generate_identity(), generate_identity()
+PUBLIC = derive_recipient(PRIVATE)
+KEY_FILE = f"# created: 2027-01-01T00:00:00Z\n# public key: {PUBLIC}\n{PRIVATE}\n"
+MISTAKES = {
+    "private key as recipient": ("recipients", PRIVATE, "has a private key"),
+    "unset variable": ("recipients", "", "has no public key"),
+    "cut recipient": ("recipients", PUBLIC[:-1], "no valid public key"),
+    "path as recipient": ("recipients", "key.pub", "use --recipients-file"),
+    "ssh": ("recipients", "ssh-ed25519 AAAA", "another kind"),
+    "identity file as recipients": ("recipients_files", KEY_FILE.encode(), "age-keygen -y"),
+    "only comments": ("recipients_files", b"# nobody\n", "has no public key"),
+    "one bad line": ("recipients_files", f"{PUBLIC}\n{PUBLIC}q\n".encode(), "line 2 of"),
+    "key as path": ("identity_files", PRIVATE, "the name of a file"),
+    "missing": ("identity_files", "missing.txt", "can't be read"),
+    "public key as identity": ("identity_files", PUBLIC.encode(), "has no private key"),
+    "cut identity": ("identity_files", KEY_FILE[:-2].encode(), "line 3 of"),
+    "empty": ("identity_files", b"", "is empty"),
+    "passphrase": ("identity_files", b"age-encryption.org/v1\n-> scrypt \xff", "age --decrypt"),
+    "both from standard input": ("identity_files", "-", "can't have both"),
+}
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("form", ["{}", "# Jörg\r\n\r\n  {} \r\n\r\n", '# a\r"{}", # b\r', "Public key: {public}\n{}"])
+def test_key_files_may_be_saved_by_any_editor(tmp_path, encoding, form):
+    for name, key in ("public", PUBLIC), ("private", PRIVATE):
+        (tmp_path / name).write_bytes(form.format(key, public=PUBLIC).encode(encoding))
+    keys = read_age_keys(Namespace(recipients_files=[f"{tmp_path}/public"], identity_files=[f"{tmp_path}/private"]))
+    assert (keys.recipients, keys.identities) == ((PUBLIC,), (PRIVATE,))
+    assert PRIVATE not in repr(keys)
+
+
+@pytest.mark.parametrize("mistake", MISTAKES)
+def test_a_mistake_is_explained_without_quoting_a_private_key(tmp_path, mistake):
+    option, given, expected = MISTAKES[mistake]
+    if isinstance(given, bytes):
+        (tmp_path / "file").write_bytes(given)
+        given = str(tmp_path / "file")
+    with pytest.raises(CommandFailed, match=expected) as raised:
+        read_age_keys(Namespace(**{option: [given]}, location="-"))
+    assert raised.value.status is ExitStatus.USAGE
+    assert PRIVATE[20:40] not in str(raised.value)
+
+
+def test_a_mounted_secret_gives_the_private_keys_of_all_entries(tmp_path):
+    arguments = Namespace(identity_files=[str(tmp_path)])
+    (tmp_path / "..data").mkdir()
+    with pytest.raises(CommandFailed, match="has no private key"):
+        read_age_keys(arguments)
+    for name, text in {"key.txt": KEY_FILE, "older": OTHER, "public": PUBLIC, "AWS_ACCESS_KEY_ID": "id"}.items():
+        (tmp_path / "..data" / name).write_text(text)
+        (tmp_path / name).symlink_to(f"..data/{name}")
+    assert read_age_keys(arguments).identities == (PRIVATE, OTHER)
+
+
+def test_only_keys_need_the_library(monkeypatch):
+    monkeypatch.setitem(sys.modules, "pyrage", None)
+    assert read_age_keys(Namespace(recipients=None)) == NO_KEYS
+    with pytest.raises(CommandFailed, match="pip install pyrage"):
+        read_age_keys(Namespace(recipients=[PUBLIC]))
