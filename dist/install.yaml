@@ -152,6 +152,32 @@ spec:
                     - message: defaultQuotaBytes must be above 0; remove the field
                         for no quota
                       rule: type(self) == int || self.matches('[1-9]')
+                  historyStarts:
+                    description: Hides the past of up to 1,000 prefixes from their
+                      next tenants. Users who may read all keys still see it.
+                    items:
+                      properties:
+                        prefix:
+                          description: The entry covers the keys that begin with this
+                            text.
+                          maxLength: 256
+                          type: string
+                        revision:
+                          description: Revision at which the former tenant's keys
+                            were gone. A replica below it refuses reads of the prefix
+                            (503).
+                          format: int64
+                          minimum: 0
+                          type: integer
+                      required:
+                      - prefix
+                      - revision
+                      type: object
+                    maxItems: 1000
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - prefix
+                    x-kubernetes-list-type: map
                   limits:
                     description: Limits for each user at each replica. Above them,
                       requests wait or get status 429.
@@ -697,6 +723,17 @@ spec:
                     - message: set either secretRef, for an access key, or serviceAccountName,
                         for workload identity
                       rule: has(self.secretRef) != has(self.serviceAccountName)
+                  recipients:
+                    description: Public keys of age, as age-keygen prints them. The
+                      private key of each can decrypt the backups. An encrypted store
+                      needs at least one.
+                    items:
+                      maxLength: 62
+                      pattern: ^age1[02-9ac-hj-np-z]{58}$
+                      type: string
+                    maxItems: 32
+                    type: array
+                    x-kubernetes-list-type: atomic
                   retention:
                     description: Selects the backups that stay after a good backup.
                       A backup stays if either field keeps it. The newest backup always
@@ -817,6 +854,19 @@ spec:
                         maxLength: 1024
                         pattern: ^(https?://)?[][A-Za-z0-9.:-]+(/[-A-Za-z0-9._~/]*)?$
                         type: string
+                      identitySecretRef:
+                        description: Secret with a private key of age, for an encrypted
+                          backup.
+                        properties:
+                          name:
+                            description: Name of a Secret in the namespace of this
+                              resource.
+                            maxLength: 253
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                        required:
+                        - name
+                        type: object
                       region:
                         description: Region of the bucket.
                         maxLength: 63
@@ -967,6 +1017,28 @@ spec:
                     minimum: 0
                     pattern: ^(100|[1-9]?[0-9])%$
                     x-kubernetes-int-or-string: true
+                type: object
+              encryption:
+                description: Encrypts the topic. A topic is encrypted from its first
+                  record or never, so adding or removing the field takes effect when
+                  kubectl slkv rescue moves the store to a new topic.
+                properties:
+                  key:
+                    description: Entry of the Secret that encrypts new records. A
+                      change replaces the pods, once all of them have loaded the key.
+                    maxLength: 253
+                    pattern: ^[-._a-zA-Z0-9]+$
+                    type: string
+                  secretName:
+                    description: Secret with the keys. Each entry is 32 random bytes
+                      in base64. It must keep all of status.encryption.neededKeys.
+                      The operator never creates, owns or deletes it.
+                    maxLength: 253
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - secretName
+                - key
                 type: object
               etcd:
                 description: etcd's v3 API, for etcdctl and all other clients of etcd.
@@ -3556,6 +3628,37 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              encryption:
+                description: The encryption that is in force. Unset for a plain topic.
+                properties:
+                  key:
+                    description: Entry with which new pods encrypt.
+                    type: string
+                  neededKeys:
+                    description: The keys without which the topic can't be read. Unset
+                      until a replica has read them.
+                    items:
+                      properties:
+                        id:
+                          description: Id that follows from the key's bytes. It is
+                            no secret.
+                          type: string
+                        name:
+                          description: Name that the key had at its first use.
+                          type: string
+                      required:
+                      - name
+                      - id
+                      type: object
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  secretName:
+                    description: Secret that new pods mount.
+                    type: string
+                required:
+                - secretName
+                - key
+                type: object
               endpoint:
                 description: URL of the store inside the cluster.
                 type: string
@@ -3899,6 +4002,12 @@ spec:
         - message: spec.bootstrap.store.name must name another store
           rule: '!has(self.spec.bootstrap) || !has(self.spec.bootstrap.store) || !has(self.spec.bootstrap.store.name)
             || self.spec.bootstrap.store.name != self.metadata.name'
+        - message: spec.encryption.secretName names a Secret that the operator writes
+            and deletes; choose another name
+          rule: '!has(self.spec.encryption) || [''-operator'', ''-admin'', ''-replica''].all(end,
+            self.spec.encryption.secretName != self.metadata.name + end) && (!has(self.spec.access.users)
+            || self.spec.access.users.all(user, !has(user.secretName) || user.secretName
+            != self.spec.encryption.secretName))'
         - message: spec.topic.name is immutable; `kubectl slkv rescue` moves a store
             to another topic
           rule: '(has(self.spec.topic.name) ? self.spec.topic.name : '''') == (has(oldSelf.spec.topic.name)

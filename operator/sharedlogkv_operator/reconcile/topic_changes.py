@@ -77,7 +77,7 @@ class TopicCreator:
         await complete_topic(
             partial(admin.alter_topic, topic.name),
             describe,
-            build_topic_config(topic),
+            build_topic_config(topic, is_encrypted=resource.spec.encryption is not None),
             reported=observed.config,
             replication_factor=observed.replication_factor,
             sent=creation.sent,

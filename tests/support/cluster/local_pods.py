@@ -82,7 +82,7 @@ class LocalPods:
         program = replica_program()
         if sources := self._images.get(pod["spec"]["containers"][0]["image"]):
             program = ("env", f"PYTHONPATH={sources}", sys.executable, "-m", "sharedlogkv_replica")
-        command = ("setpriv", "--pdeathsig", "KILL", *program)
+        command = ("setpriv", "--pdeathsig", "KILL", *program, *pod["spec"]["containers"][0].get("args", ()))
         with (self._folder / f"{name}.log").open("wb") as log:
             process = await asyncio.create_subprocess_exec(*command, env=environment, stdout=log, stderr=log)
         return LocalPod(address, process)

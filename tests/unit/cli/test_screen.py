@@ -328,6 +328,13 @@ def test_the_rescue_of_the_last_copy_is_the_first_step():
     assert choose_next_steps(report_on(store))[0].command.startswith("kubectl slkv rescue ")
 
 
+def test_the_keys_are_shown_and_the_return_of_a_key_comes_before_a_rescue():
+    store = build_store(Ready=("False", "EncryptionKeyMissing", ""), LastCopy=("True", "EncryptionKeyMissing", ""))
+    store["status"]["encryption"] = {"secretName": "keys", "key": "b", "neededKeys": [{"name": "a", "id": "01"}]}
+    assert "key b of the Secret keys; needed keys: a (id 01)\n" in show(report_on(store))
+    assert choose_next_steps(report_on(store))[0].text.startswith("Put the key into the Secret")
+
+
 def report_on_quotas(*quotas: Manifest, count: int) -> Report:
     status = build_status("leader") | {"quotas": list(quotas), "quotaCount": count}
     return report_on(build_store(), statuses={LEADER: status, FOLLOWER: build_status("follower")})

@@ -96,6 +96,12 @@ spec:
                 self.spec.bootstrap.store.name != self.metadata.name
               message: spec.bootstrap.store.name must name another store
             - rule: >-
+                !has(self.spec.encryption) ||
+                ['-operator', '-admin', '-replica'].all(end, self.spec.encryption.secretName != self.metadata.name + end) &&
+                (!has(self.spec.access.users) ||
+                self.spec.access.users.all(user, !has(user.secretName) || user.secretName != self.spec.encryption.secretName))
+              message: spec.encryption.secretName names a Secret that the operator writes and deletes; choose another name
+            - rule: >-
                 (has(self.spec.topic.name) ? self.spec.topic.name : '') ==
                 (has(oldSelf.spec.topic.name) ? oldSelf.spec.topic.name : '') ||
                 has(oldSelf.status) && (has(oldSelf.status.rescue) && oldSelf.status.rescue.state == 'Holding' ||
@@ -1642,6 +1648,29 @@ spec:
                       x-kubernetes-validations:
                         - rule: type(self) == int || self.matches('[1-9]')
                           message: defaultQuotaBytes must be above 0; remove the field for no quota
+                    historyStarts:
+                      type: array
+                      description: >-
+                        Hides the past of up to 1,000 prefixes from their next tenants. Users who may read all keys
+                        still see it.
+                      maxItems: 1000
+                      x-kubernetes-list-type: map
+                      x-kubernetes-list-map-keys: [prefix]
+                      items:
+                        type: object
+                        required: [prefix, revision]
+                        properties:
+                          prefix:
+                            type: string
+                            description: The entry covers the keys that begin with this text.
+                            maxLength: 256
+                          revision:
+                            type: integer
+                            format: int64
+                            description: >-
+                              Revision at which the former tenant's keys were gone. A replica below it refuses reads of
+                              the prefix (503).
+                            minimum: 0
                     corsOrigins:
                       type: array
                       description: >-
@@ -1865,6 +1894,27 @@ spec:
                       description: >-
                         Name the user of each change in the topic, and so in the history and in backups; true if unset.
                         Names that are already recorded stay. A change replaces the pods.
+                encryption:
+                  type: object
+                  description: >-
+                    Encrypts the topic. A topic is encrypted from its first record or never, so adding or removing the
+                    field takes effect when kubectl slkv rescue moves the store to a new topic.
+                  required: [secretName, key]
+                  properties:
+                    secretName:
+                      type: string
+                      description: >-
+                        Secret with the keys. Each entry is 32 random bytes in base64. It must keep all of
+                        status.encryption.neededKeys. The operator never creates, owns or deletes it.
+                      maxLength: 253
+                      pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    key:
+                      type: string
+                      description: >-
+                        Entry of the Secret that encrypts new records. A change replaces the pods, once all of them
+                        have loaded the key.
+                      maxLength: 253
+                      pattern: *secretEntry
                 backup:
                   type: object
                   description: Scheduled backups to S3 or a compatible object storage. Removing the field deletes no backup.
@@ -1905,6 +1955,17 @@ spec:
                             type(self) == int || duration(self.lowerAscii() + '.0s') >= duration('10s') &&
                             duration(self.lowerAscii() + '.0s') <= duration('86400s')
                           message: backup.timeoutSeconds must be from 10s to 24h
+                    recipients:
+                      type: array
+                      description: >-
+                        Public keys of age, as age-keygen prints them. The private key of each can decrypt the backups.
+                        An encrypted store needs at least one.
+                      maxItems: 32
+                      x-kubernetes-list-type: atomic
+                      items:
+                        type: string
+                        maxLength: 62
+                        pattern: ^age1[02-9ac-hj-np-z]{58}$
                     destination:
                       type: object
                       description: The folder that receives the backups.
@@ -2031,6 +2092,12 @@ spec:
                         serviceAccountName: *storageAccount
                         addressingStyle: *storageAddressing
                         serverSideEncryption: *storageEncryption
+                        identitySecretRef:
+                          type: object
+                          description: Secret with a private key of age, for an encrypted backup.
+                          required: [name]
+                          properties:
+                            name: *secretName
                         allowEmpty:
                           type: boolean
                           description: Start empty if the folder has no backup. A folder that can't be read is still an error.
@@ -2206,6 +2273,31 @@ spec:
                         backupJob:
                           type: string
                           description: Name of the backup Job for this loss, which may be gone.
+                encryption:
+                  type: object
+                  description: The encryption that is in force. Unset for a plain topic.
+                  required: [secretName, key]
+                  properties:
+                    secretName:
+                      type: string
+                      description: Secret that new pods mount.
+                    key:
+                      type: string
+                      description: Entry with which new pods encrypt.
+                    neededKeys:
+                      type: array
+                      description: The keys without which the topic can't be read. Unset until a replica has read them.
+                      x-kubernetes-list-type: atomic
+                      items:
+                        type: object
+                        required: [name, id]
+                        properties:
+                          name:
+                            type: string
+                            description: Name that the key had at its first use.
+                          id:
+                            type: string
+                            description: Id that follows from the key's bytes. It is no secret.
                 rescue:
                   type: object
                   description: State of kubectl slkv rescue. Unset if no rescue runs.

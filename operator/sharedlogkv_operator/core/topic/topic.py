@@ -23,6 +23,7 @@ from msgspec import structs
 
 from sharedlogkv.kafka.topic_settings import (
     CLEANUP_POLICY,
+    MAX_MESSAGE_BYTES,
     MIN_COMPACTION_LAG,
     MIN_ISR,
     RAISABLE,
@@ -57,6 +58,9 @@ from sharedlogkv_operator.core.topic.rescue import is_hold_requested, is_rescue_
 MAX_COMPACTION_LAG: Final = "max.compaction.lag.ms"
 NO_TOPIC_ID: Final = "A" * 22
 """The id of every topic on a broker without topic ids (KIP-516)."""
+
+ENCRYPTED_BATCH_BYTES: Final = 4 << 20
+"""Encrypted records are larger. With this limit, each transaction of a plain store still fits into a batch."""
 
 COMPACTION_LOSS: Final = "compaction deletes records without a key, and all but the newest record of each key"
 
@@ -266,9 +270,10 @@ def _find_missing_acls(spec: Spec, observed: ObservedTopic) -> list[str]:
     return [] if observed.acls is None else [acl for acl in needed if acl not in observed.acls]
 
 
-def build_topic_config(topic: TopicSpec) -> dict[str, str]:
+def build_topic_config(topic: TopicSpec, *, is_encrypted: bool = False) -> dict[str, str]:
     """Return all settings of a new topic."""
-    return build_config(topic.min_in_sync_replicas, topic.config)
+    larger = {MAX_MESSAGE_BYTES: str(ENCRYPTED_BATCH_BYTES)} if is_encrypted else {}
+    return build_config(topic.min_in_sync_replicas, {**larger, **topic.config})
 
 
 def describe_settings(spec: Spec, observed: ObservedTopic, *, is_created: bool) -> dict[str, Finding]:
@@ -308,7 +313,8 @@ def _decide_absent(spec: Spec, *, bound_id: str | None, broker_count: int) -> To
             f"{brokers} up: "
             f"add brokers, or lower topic.replicationFactor and topic.minInSyncReplicas.",
         )
-    return CreateTopic(topic.name, topic.replication_factor, build_topic_config(topic))
+    config = build_topic_config(topic, is_encrypted=spec.encryption is not None)
+    return CreateTopic(topic.name, topic.replication_factor, config)
 
 
 def _refuse_unreported_settings(spec: Spec, known: KnownConfig) -> RefuseTopic | None:
