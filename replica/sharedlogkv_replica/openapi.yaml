@@ -431,7 +431,7 @@ paths:
         A lease can end late. A new leader continues from the remaining time that its predecessor last recorded in the
         log. After a take-over, or if that record may be outdated, the lease has its full TTL again.
 
-        A user who writes only within quotas may have one lease for each 600 bytes of them, and at least 32.
+        If a user writes only within quotas, each lease takes 600 bytes of one of them, beyond a small reserve.
       parameters:
         - name: ttl
           in: query
@@ -1975,6 +1975,10 @@ components:
             properties:
               done: {type: boolean}
               userManagement: {description: "After `begin`: whether restored users can log in.", type: boolean}
+              withheld:
+                description: "After `load`: by user, the roles that it did not get, because they allow more here."
+                type: object
+                additionalProperties: {type: array, items: {type: string}}
               kept:
                 description: "After `load`: the names that the store already has with another meaning, and keeps."
                 type: object

@@ -48,13 +48,15 @@ Watches:
 
 Leases and locks:
     - The id of a lease has the same 64 bits as the 16 hexadecimal digits of the HTTP API. `LeaseLeases` sorts by id.
-    - For other users a lease does not exist, unless they are admins or ask for its time to live without keys.
+    - A lease does not exist for a user who may not use it, except in `LeaseTimeToLive`. This call leaves out the keys
+      that the user may not read. etcd refuses it.
     - A waiter in `Lock` or `Campaign` fails as soon as its lease ends.
 
 Access:
     - A token of the access file works as the password of any name, and without `Authenticate`.
     - `Auth` keeps up to 20,000 users and roles, in 4 MiB.
     - A token from `Authenticate` does not expire. `hashedPassword` is refused, and `AuthStatus` needs no admin.
+    - When an open store is closed, a watch without a token ends with `UNAVAILABLE`, so that its client logs in.
     - `prev_kv`, `ignore_value` and `ignore_lease` need `read`. A user who may not read a range does not learn how many
       keys its deletion has removed.
     - For a user who may neither monitor nor read all keys, `Status` has the use and the limit of its fullest quota.

@@ -172,7 +172,8 @@ class ManagementHandlers:
     async def _hash(self, call: RpcCall, request: pb.UserAddRequest | pb.UserChangePasswordRequest) -> PasswordHash:
         if request.hashedPassword and not request.password:
             raise InvalidAccount("this store can't use the bcrypt hash in hashedPassword; send the password")
-        return await self._users.hash_password(call, request.name, request.password.encode())
+        is_change = isinstance(request, pb.UserChangePasswordRequest)
+        return await self._users.hash_password(call, request.name, request.password.encode(), is_change=is_change)
 
     # --- roles ---
 

@@ -1,4 +1,4 @@
-"""etcd's service `Lease`. Both APIs have the same leases. A lease belongs to the user that has granted it."""
+"""etcd's service `Lease`. Both APIs have the same leases. `core/writes/record_writer.py` says who may use one."""
 
 import functools
 from collections import deque
@@ -6,6 +6,7 @@ from typing import Final, final
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import FutureLike
+from sharedlogkv_replica.aio.tasks import start_task
 from sharedlogkv_replica.core.lease.leases import MIN_TTL_SECONDS
 from sharedlogkv_replica.core.records import NO_LEASE, lease_id_of, lease_number
 from sharedlogkv_replica.core.writes.transactions import (
@@ -18,7 +19,7 @@ from sharedlogkv_replica.core.writes.transactions import (
     Transaction,
     TransactionResult,
 )
-from sharedlogkv_replica.errors import LeaseNotFound
+from sharedlogkv_replica.errors import LeaseNotFound, RightsChanged
 from sharedlogkv_replica.etcd_api import errors
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
 from sharedlogkv_replica.etcd_api.encoding import encode_field, encode_number
@@ -70,12 +71,12 @@ class LeaseHandlers:
         call.on_message, call.on_half_close = stream.receive, stream.half_close
 
     def time_to_live(self, call: RpcCall, message: bytes) -> None:
-        """Describe a lease. Without its keys, it may belong to another user. An unknown lease has the time -1."""
+        """Describe a lease of any user, with the keys that the caller may read. An unknown lease has the time -1."""
         request = pb.LeaseTimeToLiveRequest.FromString(message)
         number, lease_id = request.ID, lease_id_of(request.ID)
         self._runner.write(
             call,
-            DescribeLease(lease_id) if request.keys else ReadLeaseTtl(lease_id),
+            DescribeLease(lease_id, of_any_user=True) if request.keys else ReadLeaseTtl(lease_id),
             functools.partial(self._describe, number),
             without_lease=functools.partial(self._describe_unknown, number),
         )
@@ -163,6 +164,11 @@ class _KeepaliveStream:
             result = service.writes.take_result(call, future, began_at=keepalive.began_at, write=keepalive.write)
         except LeaseNotFound:
             pass
+        except RightsChanged as refusal:
+            self._open.appendleft(keepalive)
+            repeat = functools.partial(self._repeat_oldest, refusal)
+            call.wait(start_task(service.users.catch_up()), repeat, abandonable=True)
+            return
         else:
             revision, ttl_seconds = result.revision, _take_lease(result).ttl_seconds
         service.counters.keepalives += 1
@@ -173,6 +179,17 @@ class _KeepaliveStream:
             self._await_oldest()
         elif self._is_half_closed:
             call.finish()
+
+    def _repeat_oldest(self, refusal: RightsChanged, call: RpcCall, caught_up: FutureLike) -> None:
+        """Send a keepalive again with the caller's new rights. The lost right may not concern this lease."""
+        caught_up.result()
+        keepalive, writes = self._open[0], self._service.writes
+        refused = keepalive.write.transaction
+        writes.confirm(call, keepalive.write)
+        if keepalive.write.transaction == refused:
+            raise refusal
+        keepalive.future = writes.send(keepalive.write)
+        self._await_oldest()
 
 
 def _take_lease(result: TransactionResult) -> LeaseState:

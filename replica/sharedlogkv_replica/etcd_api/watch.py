@@ -32,6 +32,7 @@ from sharedlogkv_replica.errors import (
     AccessDenied,
     DenialReason,
     HistoryGone,
+    NotReady,
     Overloaded,
     RevisionCompacted,
     WaitTimeout,
@@ -339,6 +340,9 @@ class _Stream:
             self._report_compacted(watch.watch_id, gone, watch.options)
             return
         except AccessDenied as denial:
+            if denial.reason is DenialReason.NO_CREDENTIALS:
+                # An open store gives out no token. clientv3 logs in and resumes the stream only after `UNAVAILABLE`.
+                raise NotReady("the store was closed; log in, and resume the watch") from denial
             if denial.reason is not DenialReason.FORBIDDEN:
                 raise
             self._cancel(watch.watch_id, _describe_reason(denial))

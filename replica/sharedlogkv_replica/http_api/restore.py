@@ -130,6 +130,7 @@ class RestoreEndpoints:
         if isinstance(step, BeginRestore):
             document["userManagement"] = self._service.users.is_managed
         elif isinstance(step, LoadBackup) and step.accounts is not None:
-            roles, users = self._service.backups.list_kept(step.accounts)
+            roles, users, withheld = self._service.backups.find_conflicts(step.accounts)
             document["kept"] = {"roles": roles, "users": users}
+            document["withheld"] = withheld
         return Response(200, headers, orjson.dumps(document))

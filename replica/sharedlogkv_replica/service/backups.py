@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import FutureLike
+from sharedlogkv_replica.aio.tasks import start_task
 from sharedlogkv_replica.core.access.accounts import ROOT, AccountsCopy
 from sharedlogkv_replica.core.access.copy_records import decode_copies
 from sharedlogkv_replica.core.access.recovery import recover
@@ -25,6 +26,7 @@ from sharedlogkv_replica.core.writes.restores import (
     count_data_bytes,
     count_parts,
 )
+from sharedlogkv_replica.core.writes.transactions import Transaction, WriteResult
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import LeaderTooOld, NeedsLeaderMode, RestoreRefused, TransactionTooLarge
 from sharedlogkv_replica.replication.replica import Replica
@@ -70,6 +72,19 @@ class BackupSource(NamedTuple):
     restore: Restore | None
     problem: str
     map: dict[str, bool]
+
+
+class NameConflicts(NamedTuple):
+    """The roles and users of a backup that mean something else in the store.
+
+    Attributes:
+        roles, users: the names for which the store keeps its own version.
+        withheld: for restored users, the roles that they did not get.
+    """
+
+    roles: list[str]
+    users: list[str]
+    withheld: dict[str, list[str]]
 
 
 @final
@@ -170,17 +185,23 @@ class Backups:
             raise RestoreRefused(_CANNOT_CLOSE.format("--etcd-user-management is off"))
         return enable
 
-    def list_kept(self, saved: LoadAccounts) -> tuple[list[str], list[str]]:
-        """Return the names of the roles and of the users in a backup that mean something else in this store."""
-        roles, users = self._accounts.roles, self._accounts.users
-        return (
-            [name for name, role in saved.roles.items() if replace(roles.get(name, role), narrowed_at=0) != role],
-            [
-                name
-                for name, user in saved.users.items()
-                if replace(users.get(name, user), narrowed_at=0) != user or self._guard.policy.has_user(name)
-            ],
-        )
+    def find_conflicts(self, saved: LoadAccounts) -> NameConflicts:
+        """Compare the store with the roles and users of a step that is done."""
+        roles, restore = self._accounts.roles, self._replica.state.parts.restore
+        differing = [
+            name
+            for name, role in saved.roles.items()
+            if set(roles.get(name, role).permissions) != set(role.permissions)
+        ]
+        conflicts = NameConflicts(differing, [], {})
+        for name, user in saved.users.items():
+            found = self._accounts.users.get(name, user)
+            is_restored = restore is not None and 0 < restore.auth_revision < found.narrowed_at
+            if self._guard.policy.has_user(name) or not (is_restored or replace(found, narrowed_at=0) == user):
+                conflicts.users.append(name)
+            elif missing := sorted(set(user.roles) - set(found.roles)):
+                conflicts.withheld[name] = missing
+        return conflicts
 
     def send(self, call: Call, step: RestoreStep) -> FutureLike:
         """Start a step of a restore, and return the future for `Writes.take_result`.
@@ -196,6 +217,23 @@ class Backups:
                 )
             for key, _, _ in step.items:
                 check_key(key)
+            if step.accounts is not None:
+                users = {name: user for name, user in step.accounts.users.items() if not self._is_left_to_file(name)}
+                step = replace(step, accounts=LoadAccounts(step.accounts.roles, users))
+                return start_task(self._write_and_catch_up(build_command(call.require_caller(), step)))
         else:
             self._guard.audit.record_command(call, query=b"")
         return self._replica.write(build_command(call.require_caller(), step))
+
+    def _is_left_to_file(self, name: str) -> bool:
+        """Return whether a user is not restored, because the access file has its name.
+
+        After its removal from the file, a user could otherwise log in to the account with its certificate. Only `root`
+        is restored anyway if the file is open, because `AuthEnable` needs it.
+        """
+        return bool(name) and self._guard.policy.has_user(name) and (name != ROOT or self._guard.is_closed_by_file)
+
+    async def _write_and_catch_up(self, transaction: Transaction) -> WriteResult:
+        result = await self._replica.write(transaction)
+        await self._users.catch_up()  # for `find_conflicts`
+        return result

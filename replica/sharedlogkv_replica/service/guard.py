@@ -47,7 +47,7 @@ class Guard:
         self.policy_listeners: list[Callable[[], None]] = []
         self.account_listeners: list[Callable[[set[str]], None]] = []
         self.connections = Pool("connections", lambda: NO_LIMIT)
-        self._cache: dict[Credentials, Authenticated] = {}  # only valid credentials, the oldest first
+        self._cache: dict[Credentials, Authenticated] = {}  # credentials that were valid, the oldest first
         self._usages: dict[str, Usage] = {}
         self._unauthenticated: dict[Session, float] = {}  # connections with the time of their start, the oldest first
         self._logins: Logins | None = None
@@ -89,7 +89,6 @@ class Guard:
         if self.is_open == (is_closed or self.is_closed_by_file):
             self.set_policy(self._file_policy)
         elif outdated:
-            self._cache = {each: found for each, found in self._cache.items() if found.caller.name not in outdated}
             for name in outdated:
                 if name in self._usages and not self._usages[name].connections:
                     del self._usages[name]
@@ -252,7 +251,9 @@ class Guard:
 
     def _find_cached(self, credentials: Credentials) -> Caller | None:
         found = self._cache.get(credentials)
-        return found.caller if found is not None and self.clock.unix_seconds < found.expires_at else None
+        if found is None or found.caller.is_outdated:
+            return None
+        return found.caller if self.clock.unix_seconds < found.expires_at else None
 
     def _authenticate(self, credentials: Credentials) -> Caller:
         now = self.clock.unix_seconds

@@ -128,6 +128,8 @@ class Logins:
         unchecked = None if denial.user else next((each for each in logins if each.password is not None), None)
         if call.may_wait and (unchecked is not None or not self._replica.is_latest()):
             raise Undecided(partial(self._begin_decision, unchecked, call))
+        if unchecked is not None and call.caller is not None and not call.caller.name:
+            raise NotReady("the store was closed during the request; send it again, so that its password is checked")
         if call.has_waited_in_vain:
             raise NotReady("the replica can't catch up with the log, so it may not know the caller's newest rights")
 
@@ -185,12 +187,10 @@ class Logins:
 
     def _follow(self, changes: AccountChanges) -> None:
         users = self._accounts.users
-        outdated = (changes.users | self._keeper.outdated_users) & self._callers.keys()
-        if changes.roles:
-            others = self._callers.keys() - outdated
-            outdated |= {name for name in others if not changes.roles.isdisjoint(users[name].roles)}
+        affected = self._accounts.find_affected(changes) | self._keeper.outdated_users
+        outdated = {name for name in affected if name in self._callers}
         for name in outdated:
-            del self._callers[name]
+            self._callers.pop(name).is_outdated = True
         for name in changes.users:
             if name not in users:
                 self.hasher.forget(name)

@@ -1,5 +1,6 @@
 """Pages of keys and of leases, as one caller may see them. The work for one page is bounded."""
 
+import heapq
 import itertools
 from dataclasses import dataclass, replace
 from typing import Final, TypeAlias
@@ -90,18 +91,26 @@ def scan_keys(
 
 
 def scan_leases(leases: Leases, query: LeasePageQuery, caller: Caller) -> LeasePage:
-    """Return one page of the caller's leases. An admin gets those of all users."""
-    sees_all, last = is_admin(caller), query.after
+    """Return one page of the caller's leases. An admin, and the caller of an open store, get those of all users.
+
+    A lease that was granted in an open store has no user. It is listed if it has keys, and the caller may write them.
+    """
+    sees_all, last = is_admin(caller) or not caller.name, query.after
+    scanned = leases.scan(last) if sees_all else heapq.merge(leases.scan(last, caller.name), leases.scan(last, ""))
     found: list[tuple[LeaseId, int]] = []
-    for count, (lease_id, lease) in enumerate(leases.scan(query.after)):
+    for count, (lease_id, lease) in enumerate(scanned):
         if count == PAGE_SCAN_LEASES:
             return LeasePage(found, _separate(last, lease_id))
-        if sees_all or lease.user == caller.name:
+        if sees_all or lease.user == caller.name or _may_write_keys(caller, leases.keys.get(lease_id)):
             if len(found) == query.limit:
                 return LeasePage(found, found[-1][0])
             found.append((lease_id, lease.ttl_seconds))
         last = lease_id
     return LeasePage(found, None)
+
+
+def _may_write_keys(caller: Caller, keys: list[bytes] | None) -> bool:
+    return keys is not None and caller.ranges[Action.WRITE].count(keys) == len(keys)
 
 
 def _separate(last: LeaseId, following: LeaseId) -> LeaseId:

@@ -40,12 +40,13 @@ class _KnownPassword(NamedTuple):
 
 @dataclass(frozen=True, eq=False, repr=False)
 class _Attempt:
-    """A password that waits for its client key. `expected` is None if it is a new password."""
+    """A password that waits for its client key. `expected` is None if an admin sets it."""
 
     user: str
     client: str
     password: bytes
     salt: bytes
+    iterations: int
     expected: PasswordHash | None
     client_key: "asyncio.Future[bytes]"
 
@@ -77,15 +78,21 @@ class PasswordHasher:
         self._failures_of_clients: Counter[str] = Counter()
         self._worker: asyncio.Task[None] | None = None
 
-    async def create(self, user: str, password: bytes, *, client: str) -> PasswordHash:
-        """Return the stored form of a new password. Raises `Overloaded` or `WaitTimeout`."""
-        salt = self._make_salt(SALT_BYTES)
-        return build_hash(await self._queue(user, client, password, salt, None), salt, ITERATIONS)
+    async def create(self, user: str, password: bytes, *, client: str, old: PasswordHash | None = None) -> PasswordHash:
+        """Return the stored form of a password. Raises `Overloaded` or `WaitTimeout`.
+
+        If `old` has the same password, it is returned, so that its token stays valid. Any other password gets a new
+        salt, so that no earlier token comes back.
+        """
+        if old is not None and is_client_key(await self._queue(user, client, password, old), old):
+            return old
+        new = PasswordHash(ITERATIONS, self._make_salt(SALT_BYTES), b"")
+        return build_hash(await self._queue(user, client, password, new), new.salt, new.iterations)
 
     async def verify(self, user: str, password: bytes, expected: PasswordHash, *, client: str) -> None:
         """Check a password. If it is right, `recall` knows it afterwards. Raises `Overloaded` or `WaitTimeout`."""
         if self.recall(user, password, expected) is None:
-            await self._queue(user, client, password, expected.salt, expected)
+            await self._queue(user, client, password, expected, is_login=True)
 
     def recall(self, user: str, password: bytes, expected: PasswordHash) -> bytes | None:
         """Return the client key if `verify` has found this password right; otherwise None."""
@@ -99,9 +106,11 @@ class PasswordHasher:
         self._known.pop(user, None)
 
     async def _queue(
-        self, user: str, client: str, password: bytes, salt: bytes, expected: PasswordHash | None
+        self, user: str, client: str, password: bytes, like: PasswordHash, *, is_login: bool = False
     ) -> bytes:
-        attempt = _Attempt(user, client, password, salt, expected, asyncio.get_running_loop().create_future())
+        """Return the client key of a password, with the salt and the iterations of `like`."""
+        future = asyncio.get_running_loop().create_future()
+        attempt = _Attempt(user, client, password, like.salt, like.iterations, like if is_login else None, future)
         self._waiting[attempt] = None
         if len(self._waiting) > MAX_WAITING:
             refused = max(reversed(self._waiting), key=self._count_failures)
@@ -130,10 +139,9 @@ class PasswordHasher:
     async def _serve(self, attempt: _Attempt) -> None:
         """Finish `attempt` even if its client has gone. Otherwise a client could start many threads, or hide."""
         user, password, expected = attempt.user, attempt.password, attempt.expected
-        iterations = ITERATIONS if expected is None else expected.iterations
         client_key = None if expected is None else self.recall(user, password, expected)
         if client_key is None:
-            client_key = await self._derive(password, attempt.salt, iterations)
+            client_key = await self._derive(password, attempt.salt, attempt.iterations)
         if not attempt.client_key.done():
             attempt.client_key.set_result(client_key)
         if expected is None:

@@ -21,6 +21,7 @@ from sharedlogkv_replica.core.writes.transactions import (
     BranchResult,
     Compact,
     Delete,
+    DescribeLease,
     Get,
     LeaseState,
     Operation,
@@ -28,8 +29,10 @@ from sharedlogkv_replica.core.writes.transactions import (
     Put,
     RaiseRevision,
     ReadLeaseTtl,
+    RequestId,
     Transaction,
     TransactionResult,
+    uses_lease,
 )
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.guard import Guard
@@ -38,7 +41,17 @@ from sharedlogkv_replica.service.permissions import READER_OR_WRITER, WRITER, WR
 
 def build_command(caller: Caller, operation: Operation) -> Transaction:
     """Return the transaction of one checked operation. The leader refuses it if `caller` has lost a right since."""
-    return Transaction((operation,), (), (), None, caller.name, is_admin(caller), caller.auth_revision)
+    return with_caller(Transaction((operation,)), caller, None)
+
+
+def with_caller(transaction: Transaction, caller: Caller, request: RequestId | None) -> Transaction:
+    """Return `transaction` with a request id, and with the facts about `caller` that the leader checks."""
+    then, otherwise, admin = transaction.then, transaction.otherwise, is_admin(caller)
+    sends_ranges = not caller.auth_revision and not admin and uses_lease(then + otherwise)
+    writable = caller.ranges[Action.WRITE].encode() if sends_ranges else b""
+    return Transaction(
+        then, transaction.conditions, otherwise, request, caller.name, admin, caller.auth_revision, writable
+    )
 
 
 def require_rights(guard: Guard, call: Call, transaction: Transaction) -> None:
@@ -52,7 +65,7 @@ def require_rights(guard: Guard, call: Call, transaction: Transaction) -> None:
             guard.require(call, Action.READ if isinstance(operation, Get) else Action.WRITE, _range_of(operation))
         elif isinstance(operation, (Compact, RaiseRevision)):
             guard.require_permission(call, WRITER_OF_ALL)
-        elif isinstance(operation, ReadLeaseTtl):
+        elif isinstance(operation, ReadLeaseTtl) or (isinstance(operation, DescribeLease) and operation.of_any_user):
             guard.require_permission(call, READER_OR_WRITER)
         else:  # the leader checks the owner of the lease
             guard.require_permission(call, WRITER)

@@ -105,13 +105,17 @@ class Users:
 
     # --- changing ---
 
-    async def hash_password(self, call: Call, name: str, password: bytes) -> PasswordHash:
-        """Return the stored form of a new password to an admin. Raises `InvalidAccount` if it is too long."""
+    async def hash_password(self, call: Call, name: str, password: bytes, *, is_change: bool) -> PasswordHash:
+        """Return the stored form of a password to an admin. Raises `InvalidAccount` if it is too long.
+
+        With `is_change`, the user's present password keeps its form.
+        """
         await self._confirm(call)
         self._require_admin(call)
         if len(password) > PASSWORD_LIMIT_BYTES:
             raise InvalidAccount(f"a password may have {PASSWORD_LIMIT_BYTES} bytes")
-        return await self._logins.hasher.create(name, password, client=call.client_address)
+        old = self._accounts.users.get(name, User()).password if is_change else None
+        return await self._logins.hasher.create(name, password, client=call.client_address, old=old)
 
     def build_enable(self) -> EnableAuth:
         """Return the change that closes the store."""

@@ -41,7 +41,7 @@ from sharedlogkv_replica.service.tenants.hidden_past import HiddenPast
 from sharedlogkv_replica.service.tenants.refusal_brake import RefusalBrake
 from sharedlogkv_replica.service.tenants.shares import tenant_of
 from sharedlogkv_replica.service.tenants.write_limiter import WriteLimiter
-from sharedlogkv_replica.service.transaction_rights import hide_unreadable, require_rights
+from sharedlogkv_replica.service.transaction_rights import hide_unreadable, require_rights, with_caller
 
 
 @final
@@ -102,25 +102,14 @@ class Writes:
         caller, request_id = call.require_caller(), None
         if idempotency_key is not None and not is_read_only(transaction):
             request_id = build_request_id(idempotency_key, user=caller.name, transaction=transaction)
-        transaction = Transaction(
-            transaction.then,
-            transaction.conditions,
-            transaction.otherwise,
-            request_id,
-            caller.name,
-            is_admin(caller),
-            caller.auth_revision,
-        )
+        transaction = with_caller(transaction, caller, request_id)
         return CheckedWrite(transaction, estimate_result_bytes(self._store, transaction), call.deadline)
 
     def confirm(self, call: Call, write: CheckedWrite) -> None:
         """Check a write again after time has passed. Raises `AccessDenied` if its caller may no longer send it."""
         self._guard.admit_again(call)
         self._require_rights(call, write.transaction)
-        caller = call.require_caller()
-        write.transaction = msgspec.structs.replace(
-            write.transaction, user=caller.name, is_admin=is_admin(caller), auth_revision=caller.auth_revision
-        )
+        write.transaction = with_caller(write.transaction, call.require_caller(), write.transaction.request)
 
     def _require_rights(self, call: Call, transaction: Transaction) -> None:
         require_rights(self._guard, call, transaction)

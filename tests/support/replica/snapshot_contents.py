@@ -85,7 +85,7 @@ DECISIONS = {
         "all by_id", {SETTING: "_bounds _segments _reserve", PROCESS: "uncounted", PLACED: "_lease_counts"}
     ),
     Quota: Decision(
-        "start end id is_default max_bytes key_bytes",
+        "start end id is_default is_unused max_bytes key_bytes",
         {SETTING: "reserve", PROCESS: "refusals", PLACED: "lease_count inner_lease_bytes"},
     ),
     RevisionTracker: Decision(

@@ -32,7 +32,7 @@ from sharedlogkv_replica.core.access.authorization import (
     Action,
     Caller,
     KeyRange,
-    is_allowed,
+    KeyRanges,
     key_end,
 )
 from sharedlogkv_replica.core.keys import EXTENSION_PREFIX
@@ -94,10 +94,18 @@ class Role(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True, gc=F
         permissions: sorted by key.
         narrowed_at: auth revision at which the role was added, or has last lost a right. Earlier releases add a
             role with 0.
+        matched_at: auth revision at which a restore has found that the role allows no more than the backup's role of
+            this name. It matters only during that restore.
     """
 
     permissions: tuple[RolePermission, ...] = ()
     narrowed_at: _Revision = 0
+    matched_at: _Revision = 0
+
+    def covers(self, other: "Role") -> bool:
+        """Return whether this role allows everything that `other` allows."""
+        own = {action: KeyRanges(self.ranges(action)) for action in Action}
+        return all(own[action].covers(*each) for action in Action for each in other.ranges(action))
 
     def ranges(self, action: Action) -> list[KeyRange]:
         """Return the ranges on which a permission allows `action`. They may overlap."""
@@ -172,10 +180,17 @@ class AccountsCopy(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class AccountChanges(NamedTuple):
-    """Names of the users and roles that were added, changed or deleted."""
+    """Names of the users and roles that were added, changed or deleted. A record may change nothing."""
 
     users: set[str]
     roles: set[str]
+
+
+class _RoleSummary(NamedTuple):
+    """The keys that the roles of one user may write, and the latest `Role.narrowed_at` of these roles."""
+
+    writable: KeyRanges
+    narrowed_at: int
 
 
 @final
@@ -187,6 +202,7 @@ class Accounts:
     Attributes:
         users: the users by name.
         roles: the roles by name.
+        members: the users of each role that has any.
         is_enabled: True from `AuthEnable` until `AuthDisable`.
         revision: the auth revision.
         size_bytes: size of the records of all users and roles.
@@ -203,6 +219,7 @@ class Accounts:
     def __init__(self) -> None:
         self.users: Final[dict[str, User]] = {}
         self.roles: Final[dict[str, Role]] = {}
+        self.members: Final[dict[str, set[str]]] = {}
         self.is_enabled = False
         self.revision = FIRST_AUTH_REVISION
         self.size_bytes = 0
@@ -216,6 +233,7 @@ class Accounts:
         self.kept_copies: Final[list[AccountsCopy]] = []
         self._is_doubt_logged = False
         self._skips: tuple[AuthSkip, ...] = ()
+        self._summaries: dict[str, _RoleSummary] = {}  # by user, until the user or one of its roles changes
 
     @property
     def is_in_doubt(self) -> bool:
@@ -246,12 +264,31 @@ class Accounts:
                 else:
                     self.copy_parts[key] = value
             elif key is not None and (name := _parse_name(key, _USER_PREFIX)):
-                self._replace(self.users, name, _decode(value, User), Entry(key, value))
-                changes.users.add(name)
+                user = _decode(value, User)
+                if user != self.users.get(name):
+                    changes.users.add(name)
+                    self._move_member(name, () if user is None else user.roles)
+                self._replace(self.users, name, user, Entry(key, value))
             elif key is not None and (name := _parse_name(key, _ROLE_PREFIX)):
-                self._replace(self.roles, name, _decode(value, Role), Entry(key, value))
-                changes.roles.add(name)
+                role = _decode(value, Role)
+                if role != self.roles.get(name):
+                    changes.roles.add(name)
+                self._replace(self.roles, name, role, Entry(key, value))
+        for name in self.find_affected(changes):
+            self._summaries.pop(name, None)
         return changes
+
+    def find_affected(self, changes: AccountChanges) -> set[str]:
+        """Return the users that have changed, or have a role that has changed."""
+        return changes.users.union(*(self.members.get(role, ()) for role in changes.roles))
+
+    def _move_member(self, name: str, roles: tuple[str, ...]) -> None:
+        for role in set(self.users[name].roles) if name in self.users else ():
+            self.members[role].remove(name)
+            if not self.members[role]:
+                del self.members[role]
+        for role in roles:
+            self.members.setdefault(role, set()).add(name)
 
     def clear(self) -> AccountChanges:
         """Forget all records. Keep a copy if they were loaded, because the log may have lost some."""
@@ -263,6 +300,8 @@ class Accounts:
         changes = AccountChanges(set(self.users), set(self.roles))
         self.users.clear()
         self.roles.clear()
+        self.members.clear()
+        self._summaries.clear()
         self.record_bytes.clear()
         self.is_enabled, self.revision, self.size_bytes = False, FIRST_AUTH_REVISION, 0
         return changes
@@ -276,10 +315,9 @@ class Accounts:
         ranges = [(action, each) for action in Action for role in roles for each in role.ranges(action)]
         return Caller(name, [], ranges=ranges, auth_revision=self.revision)
 
-    def may_write(self, name: str, keys: Iterable[bytes]) -> bool:
-        """Return whether an existing user may write all of these keys."""
-        caller = self.build_caller(name)
-        return all(is_allowed(caller, Action.WRITE, key, key_end(key)) for key in keys)
+    def find_writable(self, name: str) -> KeyRanges:
+        """Return the keys that an existing user may write."""
+        return self._summarize(name).writable
 
     def require_current(self, name: str, auth_revision: int) -> None:
         """Raise `RightsChanged` if a caller with this `Caller.auth_revision` has rights that its user has lost."""
@@ -290,7 +328,7 @@ class Accounts:
         if auth_revision != self.revision and self._is_lost(auth_revision):
             raise RightsChanged(f"the log has lost the records by which {name!r} was checked; send the request again")
         user = self.users.get(name)
-        if user is None or user.narrowed_at > auth_revision or self._has_narrowed_role(user, auth_revision):
+        if user is None or user.narrowed_at > auth_revision or self._has_narrowed_role(name, auth_revision):
             raise RightsChanged(f"the rights of the user {name!r} have just changed; send the request again")
 
     def _is_lost(self, auth_revision: int) -> bool:
@@ -298,10 +336,16 @@ class Accounts:
             return auth_revision > self.revision
         return auth_revision > self.revision or any(each.after < auth_revision < each.to for each in self._skips)
 
-    def _has_narrowed_role(self, user: User, auth_revision: int) -> bool:
-        if auth_revision >= self.revision or ROOT in user.roles:  # an admin's rights depend on no role's record
-            return False
-        return any(role.narrowed_at > auth_revision for role in self._roles_of(user))
+    def _has_narrowed_role(self, name: str, auth_revision: int) -> bool:
+        return auth_revision < self.revision and self._summarize(name).narrowed_at > auth_revision
+
+    def _summarize(self, name: str) -> _RoleSummary:
+        if name not in self._summaries:
+            user = self.users[name]
+            roles = [] if ROOT in user.roles else self._roles_of(user)  # an admin's rights depend on no role's record
+            narrowed_at = max((role.narrowed_at for role in roles), default=0)
+            self._summaries[name] = _RoleSummary(self.build_caller(name).ranges[Action.WRITE], narrowed_at)
+        return self._summaries[name]
 
     def _roles_of(self, user: User) -> list[Role]:
         return [self.roles[name] for name in user.roles if name in self.roles]

@@ -5,9 +5,12 @@ order does not matter.
 """
 
 import enum
-from bisect import bisect_right
+import functools
+from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 from typing import Final, TypeAlias, final
+
+import msgspec
 
 from sharedlogkv_replica.core.storage.store import prefix_end
 
@@ -15,6 +18,8 @@ KeyRange: TypeAlias = tuple[bytes, bytes | None]
 
 ANONYMOUS_REVISION: Final = -1
 """The `Caller.auth_revision` of the anonymous caller, whose rights end with `AuthEnable`."""
+
+_RANGES_DECODER: Final = msgspec.msgpack.Decoder(list[tuple[bytes, bytes | None]])
 
 
 class Action(enum.StrEnum):
@@ -30,17 +35,54 @@ class Action(enum.StrEnum):
 class KeyRanges:
     """The keys in any of `ranges`, as ascending ranges that neither overlap nor touch."""
 
-    __slots__ = ("ends", "starts")
+    __slots__ = ("_encoded", "ends", "starts")
 
     def __init__(self, ranges: Sequence[KeyRange]) -> None:
         self.starts: list[bytes] = []
         self.ends: list[bytes | None] = []
+        self._encoded = b""
         for start, end in sorted(ranges, key=_start_of):
             if not self.ends or not (start == self.ends[-1] or _is_below(start, self.ends[-1])):
                 self.starts.append(start)
                 self.ends.append(end)
             elif end is None or not _is_below(end, self.ends[-1]):
                 self.ends[-1] = end
+
+    def covers(self, start: bytes, end: bytes | None) -> bool:
+        """Return whether every possible key of a range is in these ranges."""
+        at = bisect_right(self.starts, start) - 1
+        if at < 0:
+            return False
+        own_end = self.ends[at]
+        return own_end is None or (end is not None and start < own_end and end <= own_end)
+
+    def count(self, keys: list[bytes]) -> int:
+        """Return how many of the sorted `keys` are in these ranges. It takes a step for each range or gap with keys."""
+        count = first = 0
+        while first < len(keys):
+            following = bisect_right(self.starts, keys[first])
+            if following and _is_below(keys[first], self.ends[following - 1]):
+                end = self.ends[following - 1]
+                count += (len(keys) if end is None else bisect_left(keys, end)) - first
+            if following == len(self.starts):
+                break
+            first = bisect_left(keys, self.starts[following])
+        return count
+
+    def encode(self) -> bytes:
+        """Return the ranges for `decode_ranges`. The result is never empty."""
+        if not self._encoded:
+            self._encoded = msgspec.msgpack.encode(list(zip(self.starts, self.ends, strict=True)))
+        return self._encoded
+
+
+@functools.lru_cache(maxsize=1024)
+def decode_ranges(encoded: bytes) -> KeyRanges:
+    """Return the ranges in a result of `KeyRanges.encode`. Other bytes give no range."""
+    try:
+        return KeyRanges(_RANGES_DECODER.decode(encoded))
+    except msgspec.DecodeError:
+        return KeyRanges([])
 
 
 @final
@@ -53,9 +95,12 @@ class Caller:
         ranges: further pairs, with a range in place of the prefix.
         auth_revision: the state of the accounts that has given these rights (`accounts.py`); 0 for a user of the access
             file, or `ANONYMOUS_REVISION`.
+
+    Attributes:
+        is_outdated: True once the user's account, or one of its roles, has changed.
     """
 
-    __slots__ = ("auth_revision", "name", "ranges")
+    __slots__ = ("auth_revision", "is_outdated", "name", "ranges")
 
     def __init__(
         self,
@@ -69,6 +114,7 @@ class Caller:
         rights += ranges
         self.name: Final = name
         self.auth_revision: Final = auth_revision
+        self.is_outdated = False
         self.ranges: Final = {
             action: KeyRanges([keys for allowed, keys in rights if allowed in (action, Action.ADMIN)])
             for action in Action
@@ -82,12 +128,7 @@ class Caller:
 
 def is_allowed(caller: Caller, action: Action, start: bytes, end: bytes | None) -> bool:
     """Return whether `caller` may perform `action` on every possible key of the range, whether it exists or not."""
-    ranges = caller.ranges[action]
-    at = bisect_right(ranges.starts, start) - 1
-    if at < 0:
-        return False
-    allowed_end = ranges.ends[at]
-    return allowed_end is None or (end is not None and start < allowed_end and end <= allowed_end)
+    return caller.ranges[action].covers(start, end)
 
 
 def allowed_ranges(caller: Caller, action: Action, start: bytes, end: bytes | None) -> list[KeyRange]:

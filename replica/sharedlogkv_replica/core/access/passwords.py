@@ -6,7 +6,7 @@ The keys follow SCRAM (RFC 5802), in a simpler form:
 
 The log has the stored key, and a token has the user's name and the client key. So every replica checks a token with one
 quick hash, and needs no secret. A reader of the log or of a backup can't make a token, and must guess the password.
-A token ends with its salt: when the user gets a new password, or is deleted.
+A token ends with its salt: when the user gets a different password, or is deleted.
 """
 
 import base64

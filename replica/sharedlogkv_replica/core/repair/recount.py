@@ -79,7 +79,7 @@ class Recount:
 def _hash_keys(store: Store, start: bytes) -> Iterator[_Hashed]:
     for key, found in store.sorted_map.scan_with_origins(start, None):
         lease_id = lease_of(found[0])
-        if store.get_with_origin(key) != found or (lease_id and key not in (store.leases.keys.get(lease_id) or ())):
+        if store.get_with_origin(key) != found or (lease_id and not store.leases.has_key(lease_id, key)):
             raise LookupError("a lookup or a lease misses a key")
         yield key, hash_entry(key, found[0], found[1]), len(found[1])
     if store.count(b"", None) != len(store):

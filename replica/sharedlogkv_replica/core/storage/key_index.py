@@ -44,6 +44,11 @@ class KeyIndex:
         self._sorted_lengths = [0]
         self._deleted = [0]
 
+    @property
+    def is_empty(self) -> bool:
+        """True if the map has no key."""
+        return len(self._buckets) == 1 and not self._buckets[0]
+
     def clear(self, garbage: Garbage) -> None:
         """Remove all keys, and leave them to `garbage`."""
         garbage.add([self._bounds, *self._buckets])

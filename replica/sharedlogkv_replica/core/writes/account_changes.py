@@ -82,7 +82,7 @@ class RevokePermission(msgspec.Struct, frozen=True, array_like=True, gc=False, t
 
 
 class LoadAccounts(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=31):
-    """Write the roles and users of a backup over those with the same names."""
+    """Add the roles and users of a backup whose names are free. `restore_planner.py` has the rules."""
 
     roles: dict[str, Role] = {}
     users: dict[str, User] = {}

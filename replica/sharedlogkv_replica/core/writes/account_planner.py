@@ -66,16 +66,18 @@ class PlannedChange(NamedTuple):
 
 
 def plan_account_change(
-    accounts: Accounts, change: AccountChange, *, room_bytes: int, record_growth_bytes: int = 0
+    accounts: Accounts, change: AccountChange, *, room_bytes: int, record_growth_bytes: int = 0, own_until: int = 0
 ) -> PlannedChange:
     """Plan `change` for an empty batch with this much room. `accounts` stay as they are.
+
+    For `LoadAccounts`, `own_until` is the auth revision before the restore.
 
     Raises:
         AccountConflict: the change does not fit the present users and roles.
         InvalidAccount: a name or a range is not valid, or a limit is exceeded.
         TransactionTooLarge: the records fit no batch.
     """
-    planner = _AccountPlanner(accounts, room_bytes, record_growth_bytes)
+    planner = _AccountPlanner(accounts, room_bytes, record_growth_bytes, own_until)
     planner.run(change)
     entries = planner.entries
     in_doubt = accounts.is_in_doubt and not isinstance(change, EnableAuth | DisableAuth)
@@ -90,12 +92,13 @@ def plan_account_change(
 
 @final
 class _AccountPlanner:
-    def __init__(self, accounts: Accounts, room_bytes: int, record_growth_bytes: int) -> None:
+    def __init__(self, accounts: Accounts, room_bytes: int, record_growth_bytes: int, own_until: int) -> None:
         self.entries: list[Entry] = []
         self.is_enabled = accounts.is_enabled
         self.is_done = True
         self._accounts = accounts
         self._room_bytes = room_bytes
+        self._own_until = own_until
         self._record_growth_bytes = record_growth_bytes
         self._revision = accounts.revision + 1
 
@@ -122,19 +125,44 @@ class _AccountPlanner:
                 raise errors.RootRoleMissing("the store would have no admin; give the user 'root' the role 'root'")
         self.is_enabled = True
 
+    # --- restores ---
+
     def _load(self, change: LoadAccounts) -> None:
-        for name, role in change.roles.items():
-            _check_name(name)
-            for permission in role.permissions:
-                _check_range(permission)
-            self._write_role(name, Role(_sort(role.permissions), self._revision))
+        accounts = self._accounts
+        roles = {name: self._load_role(name, role) for name, role in change.roles.items()}
+        # After a loss, a user of the store may name a missing role. The backup's role is not meant.
+        added = {name for name in roles if name not in accounts.roles and name != ROOT}
+        for name in sorted({user for role in added for user in accounts.members.get(role, ())}):
+            user = accounts.users[name]
+            self._write_user(name, replace(user, roles=tuple(each for each in user.roles if each not in added)))
         for name, user in change.users.items():
-            _check_name(name)
-            for role_name in user.roles:
-                if role_name != ROOT and role_name not in change.roles:
-                    self._require_role(role_name)
-            _check_fields(name, user)
-            self._write_user(name, replace(user, roles=tuple(sorted(set(user.roles))), narrowed_at=self._revision))
+            if name not in accounts.users:
+                _check_name(name)
+                _check_fields(name, user)
+                granted = tuple(
+                    each
+                    for each in sorted(set(user.roles))
+                    if each == ROOT or self._fits_backup(roles.get(each) or self._require_role(each))
+                )
+                self._write_user(name, replace(user, roles=granted, narrowed_at=self._revision))
+
+    def _load_role(self, name: str, saved: Role) -> Role:
+        """Return the role as the store will have it."""
+        _check_name(name)
+        for permission in saved.permissions:
+            _check_range(permission)
+        role = self._accounts.roles.get(name)
+        if role is None:
+            role = Role(_sort(saved.permissions), self._revision)
+        elif saved.covers(role) and not self._fits_backup(role):
+            role = replace(role, matched_at=self._revision)  # its users come in later steps, perhaps to another leader
+        else:
+            return role
+        self._write_role(name, role)
+        return role
+
+    def _fits_backup(self, role: Role) -> bool:
+        return max(role.narrowed_at, role.matched_at) > self._own_until
 
     # --- users ---
 
@@ -153,7 +181,8 @@ class _AccountPlanner:
             case ChangePassword():
                 user = self._require_user(name)
                 password = None if user.no_password else change.password
-                self._write_user(name, replace(user, password=password, narrowed_at=self._revision))
+                narrowed_at = user.narrowed_at if password == user.password else self._revision
+                self._write_user(name, replace(user, password=password, narrowed_at=narrowed_at))
             case GrantRole(role=role):
                 user = self._require_user(name)
                 if role != ROOT:
@@ -218,7 +247,7 @@ class _AccountPlanner:
 
     def _delete_role(self, name: str) -> None:
         free_bytes = self._room_bytes - _LAST_RECORDS_BYTES - len(msgspec.json.encode(self._accounts.state.skips))
-        for user in sorted(user for user, found in self._accounts.users.items() if name in found.roles):
+        for user in sorted(self._accounts.members.get(name, ())):
             entry = self._encode_without_role(user, name)
             free_bytes -= record_bound_bytes(entry.key, entry.value) + self._record_growth_bytes
             if self.entries and (free_bytes < 0 or len(self.entries) >= _USERS_AT_ONCE):

@@ -1,18 +1,24 @@
 """Turn the changes of one transaction into records of a draft, within the limits of a batch and of a lease.
 
-**Who may use a lease.** Its user, and admins. Users from etcd's API (`core/access/accounts.py`) also have etcd's rule:
-they keep a lease alive, or revoke it, only while they may write all its keys. So neither a revoked right nor the name
-of a deleted user gives power over a key. By the same rule they may use another user's lease, but unlike in etcd only
-once it has a key, so that no tenant ends the new lease of another.
+**Who may use a lease.** A lease decides when its keys end, so the right to use it follows from `write` on these keys.
+A name alone is not enough: it may belong to somebody else after a deletion or a restore, or in a new access file.
 
-Leases from before `AuthEnable` have no user, and need no key. After `AuthDisable`, anybody may use the leases of users
-from etcd's API. So neither call costs a client its locks.
+| the caller | needs `write` on these keys: to attach a key | to keep it alive | to revoke it |
+|---|---|---|---|
+| its user, from etcd's API | none | all | all |
+| its user, from the access file | one, if it has any | one, if it has any | all |
+| any user, if it was granted in an open store | all | all | all |
+| another user from etcd's API, once it has a key | all | all | all |
+
+The last row is etcd's rule, except that no tenant ends the new lease of another. Admins, and the anonymous caller of an
+open store, may use every lease. So no change of the access mode costs a client its locks.
 """
 
+import enum
 from typing import Final, final
 
 from sharedlogkv_replica.core.access.accounts import Accounts
-from sharedlogkv_replica.core.access.authorization import ANONYMOUS_REVISION
+from sharedlogkv_replica.core.access.authorization import ANONYMOUS_REVISION, decode_ranges
 from sharedlogkv_replica.core.lease.lease_records import Lease
 from sharedlogkv_replica.core.records import NO_LEASE, Entry, LeaseId, Revision, build_user_header
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, build_rev
@@ -23,6 +29,14 @@ from sharedlogkv_replica.errors import LeaseNotFound, RecordTooLarge, Transactio
 LEASE_LIMIT_BYTES: Final = 512 << 10
 """Limit of `Draft.deletion_bytes`. The keys of a lease disappear at one revision, so they must fit one batch.
 They may take half of it, and encryption less than doubles their records."""
+
+
+class LeaseUse(enum.Enum):
+    """The columns of the module's table. A description of a lease needs the same as `ATTACH`."""
+
+    ATTACH = enum.auto()
+    KEEP_ALIVE = enum.auto()
+    REVOKE = enum.auto()
 
 
 @final
@@ -88,34 +102,33 @@ class RecordWriter:
         entry = Entry(key, value, rev, self._build_header(user), time_ms)
         self._draft.write(entry, previous=None if is_new else self._draft.get_visible(key))
 
-    def require_lease(self, lease_id: LeaseId, transaction: Transaction | None) -> Lease:
+    def require_lease(
+        self, lease_id: LeaseId, transaction: Transaction | None, use: LeaseUse = LeaseUse.ATTACH
+    ) -> Lease:
         """Return a lease. With `transaction=None`, it may belong to any user.
 
         Raises:
             LeaseNotFound: the lease does not exist, or the user of `transaction` may not use it.
         """
         lease = self._draft.get_lease(lease_id)
-        if lease is None or not (transaction is None or self._may_use(lease_id, lease, transaction)):
-            raise LeaseNotFound(f"the lease {lease_id} has ended, or this user has no such lease; create a new one")
-        return lease
+        if lease is not None:
+            if transaction is None or self._may_use(lease_id, lease, transaction, use):
+                return lease
+            if lease.user == transaction.user:
+                raise LeaseNotFound(f"the lease {lease_id} has a key that this user may not write; create a new one")
+        raise LeaseNotFound(f"the lease {lease_id} has ended, or this user has no such lease; create a new one")
 
-    def require_lease_and_keys(self, lease_id: LeaseId, transaction: Transaction) -> Lease:
-        """Like `require_lease`, for an operation that decides when the keys of the lease end."""
-        lease = self.require_lease(lease_id, transaction)
-        if transaction.auth_revision > 0 and not (transaction.is_admin or self._may_write_keys(lease_id, transaction)):
-            raise LeaseNotFound(f"the lease {lease_id} has a key that this user may not write; create a new one")
-        return lease
-
-    def _may_use(self, lease_id: LeaseId, lease: Lease, transaction: Transaction) -> bool:
-        if transaction.is_admin or lease.user == transaction.user:
+    def _may_use(self, lease_id: LeaseId, lease: Lease, transaction: Transaction, use: LeaseUse) -> bool:
+        if transaction.is_admin or transaction.auth_revision == ANONYMOUS_REVISION:
             return True
-        if transaction.auth_revision == ANONYMOUS_REVISION:
-            return lease.user in self._accounts.users
-        is_shared = not lease.user or self._draft.deletion_bytes(lease_id) > 0
-        return is_shared and transaction.auth_revision > 0 and self._may_write_keys(lease_id, transaction)
-
-    def _may_write_keys(self, lease_id: LeaseId, transaction: Transaction) -> bool:
-        return self._accounts.may_write(transaction.user, self._draft.keys_of_lease(lease_id))
+        is_own, is_account = lease.user == transaction.user, transaction.auth_revision > 0
+        if not is_account and not transaction.writable:  # from a replica of an earlier release
+            return is_own
+        ranges = self._accounts.find_writable(transaction.user) if is_account else decode_ranges(transaction.writable)
+        writable, forbidden = self._draft.count_keys_of_lease(lease_id, ranges)
+        if not forbidden:
+            return is_own or not lease.user or (is_account and writable > 0)
+        return is_own and (use is LeaseUse.ATTACH if is_account else writable > 0 and use is not LeaseUse.REVOKE)
 
     def require_fits_empty_batch(self, further_bytes: int = 0) -> None:
         """Raise `TransactionTooLarge` if the records of the transaction, with `further_bytes`, fit no batch."""

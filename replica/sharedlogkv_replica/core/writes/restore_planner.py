@@ -18,6 +18,9 @@ cancelled restore leaves the store's users as they were. Other changes of accoun
 restore has loaded each account above `Restore.auth_revision`. `AuthEnable` comes with the last step: the store is
 never open with the data, and its anonymous caller is not shut out before.
 
+Equal names give no right. A restored user gets a role of the store only if this role allows no more than the backup's
+role of the same name. A user of the store gets no restored role. `record_writer.py` has the rule for leases.
+
 Keys keep their users, times and versions. The versions are below the store's revision. So the history begins after the
 restore, and etcd's API reports all earlier revisions as compacted.
 """
@@ -173,15 +176,16 @@ class RestorePlanner:
             self._writer.restore(key, value, rev, user=user, time_ms=time_ms, is_new=is_new)
 
     def _load_accounts(self, saved: LoadAccounts, restore: Restore) -> None:
-        roles = {name: role for name, role in saved.roles.items() if name not in self._accounts.roles}
-        users = {name: user for name, user in saved.users.items() if name not in self._accounts.users}
+        own_until = restore.auth_revision or self._accounts.revision
         if not restore.auth_revision:
-            self._record(replace(restore, auth_revision=self._accounts.revision))
-        self._change_accounts(LoadAccounts(roles, users))
+            self._record(replace(restore, auth_revision=own_until))
+        self._change_accounts(saved, own_until)
 
-    def _change_accounts(self, change: AccountChange) -> None:
+    def _change_accounts(self, change: AccountChange, own_until: int) -> None:
         room_bytes, growth_bytes = self._writer.free_bytes, self._draft.record_growth_bytes
-        planned = plan_account_change(self._accounts, change, room_bytes=room_bytes, record_growth_bytes=growth_bytes)
+        planned = plan_account_change(
+            self._accounts, change, room_bytes=room_bytes, record_growth_bytes=growth_bytes, own_until=own_until
+        )
         for entry in planned.entries:
             self._draft.append(entry)
 
@@ -192,7 +196,7 @@ class RestorePlanner:
         self._draft.write_compaction(self.revision)
         self._record(replace(restore, phase=RestorePhase.FINISHED))
         if step.enable is not None:
-            self._change_accounts(step.enable)
+            self._change_accounts(step.enable, restore.auth_revision)
 
     def _require_loading(self, step: LoadBackup | FinishRestore) -> Restore:
         restore, is_current = self.restore, step.revision == self.revision

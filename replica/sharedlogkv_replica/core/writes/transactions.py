@@ -17,7 +17,7 @@ import msgspec
 from sharedlogkv_replica.core.records import NO_LEASE, LeaseId, Revision
 from sharedlogkv_replica.core.writes.account_changes import AccountChange
 from sharedlogkv_replica.core.writes.branch_rules import MAX_OPERATIONS, check_branch, only_reads
-from sharedlogkv_replica.core.writes.branches import Branch, Item, StepResult
+from sharedlogkv_replica.core.writes.branches import Branch, Item, StepResult, Update
 from sharedlogkv_replica.core.writes.restores import RestoreStep
 from sharedlogkv_replica.errors import InvalidTransaction, TransactionTooLarge
 
@@ -92,9 +92,10 @@ class KeepLeaseAlive(msgspec.Struct, frozen=True, array_like=True, gc=False, tag
 
 
 class DescribeLease(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=6):
-    """Read a lease. The result is a `LeaseState`."""
+    """Read a lease. The result is a `LeaseState`. A leader of an earlier release ignores `of_any_user`."""
 
     lease: LeaseId
+    of_any_user: bool = False
 
 
 class RevokeLease(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=7):
@@ -169,6 +170,8 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True, gc=False):
         user: the caller's name, for the records of its changes. A lease belongs to the user that has created it.
         is_admin: True if the caller may use the leases of all users.
         auth_revision: `Caller.auth_revision`. Unless it is 0, the leader checks that the caller still has its rights.
+        writable: the encoded `KeyRanges` that a user of the access file may write, if the transaction uses a lease.
+            The leader's own copy of this file may be older. Earlier releases neither send nor read the field.
     """
 
     then: tuple[Operation, ...]
@@ -178,6 +181,7 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True, gc=False):
     user: str = ""
     is_admin: bool = False
     auth_revision: int = 0
+    writable: bytes = b""
 
 
 class LeaseState(msgspec.Struct, frozen=True, gc=False):
@@ -230,6 +234,17 @@ def is_read_only(transaction: Transaction) -> bool:
         else isinstance(operation, (Get, KeepLeaseAlive, DescribeLease, ReadLeaseTtl))
         for operation in transaction.then + transaction.otherwise
     )
+
+
+def uses_lease(operations: Sequence[object]) -> bool:
+    """Return whether one of these operations, or of their steps, needs the right to use a lease."""
+    for each in operations:
+        if isinstance(each, Branch):
+            if uses_lease(each.then + each.otherwise):
+                return True
+        elif isinstance(each, (Update, Put, KeepLeaseAlive, DescribeLease, RevokeLease)) and each.lease:
+            return True
+    return False
 
 
 def has_zero_byte_key(transaction: Transaction, *, counts_empty_prefix: bool) -> bool:

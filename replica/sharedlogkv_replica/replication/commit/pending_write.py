@@ -35,6 +35,7 @@ def transaction_bound_bytes(transaction: Transaction) -> int:
     """Return an upper bound of the size of `transaction` in a message to the leader."""
     size_bytes = _PART_BYTES + 4 * len(transaction.user)  # UTF-8 has at most four bytes a character
     size_bytes += _operations_bound_bytes(transaction.then) + _operations_bound_bytes(transaction.otherwise)
+    size_bytes += len(transaction.writable)
     conditions, request = transaction.conditions, transaction.request
     for condition in conditions:
         size_bytes += _PART_BYTES + len(condition.key) + len(condition.value or b"")
