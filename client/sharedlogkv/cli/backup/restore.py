@@ -232,6 +232,7 @@ class _Run:
         self._has_lost_origins = False
         self._bytes_per_second = 0.0  # of the last step
         self._kept: dict[str, list[str]] = {kind: [] for kind in _ACCOUNT_KINDS}
+        self._withheld: dict[str, list[str]] = {}  # by role, the users that did not get it
         self._path = f"/v1/restores/{secrets.token_hex(8)}"
         self._revision = 0  # of the store, after `begin`
 
@@ -320,6 +321,11 @@ class _Run:
         """Return what the user should know about the restored store."""
         kept = [format_names(kind.removesuffix("s"), names) for kind, names in self._kept.items() if names]
         warnings = [f"the store keeps its own version of {' and '.join(kept)}"] if kept else []
+        warnings += [
+            f"{format_names('user', users)} did not get the role '{role}', which allows more here than in the backup; "
+            "grant a role with `etcdctl user grant-role`"
+            for role, users in self._withheld.items()
+        ]
         if self._header.has_accounts and not self._manages_users:
             remedy = "spec.etcd.userManagement or --etcd-user-management"
             warnings.append(f"the restored users can't log in until the store has {remedy}")
@@ -337,6 +343,9 @@ class _Run:
         self._bytes_per_second = len(body) / max(time.monotonic() - began, 0.001)
         for kind, names in answer.get("kept", {}).items():
             self._kept[kind] += names
+        for user, roles in answer.get("withheld", {}).items():
+            for role in roles:
+                self._withheld.setdefault(role, []).append(user)
         return answer
 
 

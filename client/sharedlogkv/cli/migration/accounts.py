@@ -2,6 +2,7 @@
 
 The copy only adds. So it takes no right from the user who runs it, and a second run completes an interrupted one. A
 user or a role that has more in the target than in the source is the target's own, and is neither changed nor granted.
+A role gets no further permission if one of the target's own users has it.
 
 No server gives passwords. So the copy never enables authentication, which would shut out all users with a password.
 Whatever can't be copied becomes a warning, because the keys are of use without it.
@@ -116,9 +117,16 @@ class AccountCopier:
         elif not present <= wanted:
             self._refusals["role", name] = f"{self._target.name} has this name already, with other permissions"
             return
+        elif present != wanted and self._has_own_user(name):
+            self._refusals["role", name] = f"{self._target.name} has this name already, with other users"
+            return
         for key, range_end, kind in sorted(wanted - (present or frozenset())):
             permission = {"key": key, "range_end": range_end, "permType": kind}
             await self._change("role", name, "grant", name=name, perm=permission)
+
+    def _has_own_user(self, role: str) -> bool:
+        users = self._present.users.items()
+        return any(role in roles and not roles <= self._wanted.users.get(name, frozenset()) for name, roles in users)
 
     async def _copy_user(self, name: str, wanted: frozenset[str], present: frozenset[str] | None) -> None:
         if present is None:
