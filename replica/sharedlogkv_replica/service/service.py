@@ -54,7 +54,8 @@ class Service:
         self.guard = guard
         self.counters = ServiceCounters()
         self.state = StoreState(replica)
-        hidden = HiddenPast(self.state, guard)
+        hidden = HiddenPast(self.state, guard.policy)
+        guard.policy_listeners.append(lambda: hidden.set_policy(guard.policy))
         self.reads = Reads(replica, self.state, guard, hidden, self.counters, read_defaults)
         self.branch_reads = BranchReads(replica, self.state, guard, hidden, self.reads)
         self.status = StatusService(replica, guard)

@@ -13,6 +13,7 @@ Nothing is hidden from a caller who may read all keys, so admins and backups kee
 
 from typing import final
 
+from sharedlogkv_replica.core.access.access_policy import AccessPolicy
 from sharedlogkv_replica.core.access.authorization import Action, Caller, KeyRange, allowed_ranges, is_allowed, key_end
 from sharedlogkv_replica.core.tenants.history_starts import NO_STARTS, HistoryStarts
 from sharedlogkv_replica.core.writes.branch_rules import exclusive_end, list_parts
@@ -20,23 +21,20 @@ from sharedlogkv_replica.core.writes.branches import Branch, Range, Update
 from sharedlogkv_replica.core.writes.transactions import Delete, Put, Transaction
 from sharedlogkv_replica.errors import HistoryGone, NotReady
 from sharedlogkv_replica.service.call import Call
-from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.state import StoreState
 
 
 @final
 class HiddenPast:
-    """Checks admitted calls by the guard's present policy. Only the readable parts of a range count."""
+    """Checks admitted calls by the present policy. Only the readable parts of a range count."""
 
-    def __init__(self, state: StoreState, guard: Guard) -> None:
+    def __init__(self, state: StoreState, policy: AccessPolicy) -> None:
         self._state = state
-        self._guard = guard
-        self._starts = NO_STARTS
-        self._follow_policy()
-        guard.policy_listeners.append(self._follow_policy)
+        self._starts = HistoryStarts(policy.history_starts)
 
-    def _follow_policy(self) -> None:
-        self._starts = HistoryStarts(self._guard.policy.history_starts)
+    def set_policy(self, policy: AccessPolicy) -> None:
+        """Apply `policy` from the next request on."""
+        self._starts = HistoryStarts(policy.history_starts)
 
     @property
     def is_map_behind(self) -> bool:
