@@ -132,6 +132,12 @@ def test_a_default_quota_within_a_listed_one_binds_only_its_own_users():
     assert [put_all(store, "ada", b"t/a/"), put_all(store, "tom", b"t/a/")] == [5, 15]
 
 
+def test_an_unused_role_leaves_a_user_of_the_access_file_its_listed_quota():
+    store = build_store({T: 20_000}, ada=[A])
+    store.quotas.set_limits({A: 5000}, {A}, {A})
+    assert put_all(store, "ada", b"t/a/") == 20
+
+
 def test_keys_do_not_move_through_an_overlap_into_a_full_quota():
     low, high = (b"a", b"c"), (b"b", b"d")
     store = build_store({low: 1000, high: 1000}, {low, high}, ada=[low, high])

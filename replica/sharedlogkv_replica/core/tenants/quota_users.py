@@ -5,8 +5,8 @@ needs room in just one of the quotas that are open to its writer:
 
 | the writer | the open quotas, of those for which the key counts |
 |---|---|
-| has a right on exactly the range of a quota with the key | those within this range |
-| has no such right, as an admin | all; and a default quota with others within it does not bind such a writer |
+| has a right on exactly the range of a quota with the key | this one, or the inner ones that it leaves out |
+| has no such right, as an admin | all; and a default quota that leaves out others does not bind such a writer |
 
 **Leases.** If a user may write only keys with a quota, one of these quotas pays for each new lease. The lease's record
 names it, so no change of users or roles moves a lease to another tenant, or frees its room. Restored leases, and those
@@ -40,7 +40,7 @@ class QuotaUsers:
     def find_open(self, user: str, segment: Segment) -> list[Quota]:
         """Return the quotas of which one needs room for a user's key in `segment`; none if no default binds it."""
         if own := self._find_own(user, segment):
-            return [quota for quota in segment.quotas if any(each.contains(quota.start, quota.end) for each in own)]
+            return [quota for quota in segment.quotas if any(_opens(each, quota) for each in own)]
         if all(quota.is_default and not self._quotas.leaves_out_keys(quota) for quota in segment.quotas):
             return segment.quotas
         return []
@@ -108,7 +108,9 @@ class QuotaUsers:
 
     def _find_own(self, user: str, segment: Segment) -> list[Quota]:
         writable = self._writable_of(user)
-        return [quota for quota in segment.covering if (quota.start, quota.end) in writable]
+        own = [quota for quota in segment.covering if (quota.start, quota.end) in writable]
+        is_listed = any(not quota.is_default for quota in segment.quotas)
+        return [quota for quota in own if not (is_listed and quota.is_unused)]  # for a user of the access file
 
     def _payers_of(self, user: str) -> list[Quota]:
         if user not in self._payers:
@@ -130,6 +132,11 @@ class QuotaUsers:
                 payer = whole[0] if whole else quotas[-1]
                 payers[payer], rest = None, payer.end
         return list(payers)
+
+
+def _opens(own: Quota, other: Quota) -> bool:
+    """Return whether a right on the range of one quota lets a user take the room of the other."""
+    return own.contains(other.start, other.end) and (own.is_unused or not other.is_unused)
 
 
 def _count_room(quota: Quota) -> int:

@@ -1,7 +1,8 @@
 """Quotas: ranges of keys with a limit of bytes, and the bytes that they use. See ADR 29.
 
 A *listed* quota comes from the access file, and counts all keys of its range. A *default* quota comes from a role, and
-leaves out the keys of the quotas within it. So a wide role does not count the tenants below it.
+leaves out the keys of the quotas within it. So a wide role does not count the tenants below it. But a role without
+users takes no keys out of a quota with users, who would otherwise get its room too.
 
 The bounds of all ranges cut the key space into *segments*, so one binary search finds the quotas of a key:
 
@@ -55,6 +56,7 @@ class Quota:
 
     Attributes:
         id: names the range in the records of leases.
+        is_unused: True for a default quota whose roles have no user.
         key_bytes: the sum of `entry_size` over the counted keys.
         lease_count: number of the leases that count for this quota.
         inner_lease_bytes: size of the leases of the quotas within this one, without their reserves.
@@ -65,7 +67,7 @@ class Quota:
         self.start: Final = start
         self.end: Final = end
         self.id: Final = _build_id(start, end)
-        self.is_default = False
+        self.is_default = self.is_unused = False
         self.max_bytes = self.key_bytes = self.lease_count = self.inner_lease_bytes = self.refusals = 0
         self.reserve: Final = reserve
 
@@ -145,7 +147,7 @@ class Quotas:
         return [each for each in covering if each is not quota and each.contains(quota.start, quota.end)]
 
     def leaves_out_keys(self, quota: Quota) -> bool:
-        """Return whether `quota` is a default quota with another quota within it."""
+        """Return whether `quota` leaves out the keys of a quota within it."""
         return any(quota not in self._segments[at].quotas for at in self._find_indexes(quota))
 
     def is_counting(self, quota: Quota) -> bool:
@@ -204,8 +206,10 @@ class Quotas:
 
     # --- the limits ---
 
-    def set_limits(self, limits: Mapping[QuotaRange, int], defaults: Container[QuotaRange] = ()) -> None:
-        """Set the limits of some ranges, which are not empty. 0 removes a quota. The `defaults` are not listed."""
+    def set_limits(
+        self, limits: Mapping[QuotaRange, int], defaults: Container[QuotaRange] = (), unused: Container[QuotaRange] = ()
+    ) -> None:
+        """Set the limits of some ranges, which are not empty. 0 removes a quota. `Quota` explains the kinds."""
         changed: list[Quota] = []
         for keys, max_bytes in limits.items():
             quota = self.by_id.get(_build_id(keys[0], keys[1])) or Quota(keys[0], keys[1], self._reserve)
@@ -215,10 +219,10 @@ class Quotas:
             elif quota.max_bytes and not max_bytes:
                 self._remove(quota)
                 changed.append(quota)
-            elif max_bytes and quota.is_default != (keys in defaults):
+            elif max_bytes and (quota.is_default != (keys in defaults) or quota.is_unused != (keys in unused)):
                 changed.append(quota)
             self._reserve.promise(max_bytes - quota.max_bytes, len(self.all))
-            quota.max_bytes, quota.is_default = max_bytes, keys in defaults
+            quota.max_bytes, quota.is_default, quota.is_unused = max_bytes, keys in defaults, keys in unused
         for index in sorted({at for quota in changed for at in self._find_indexes(quota)}):
             self._assign(self._segments[index])
         for quota in changed:
@@ -248,13 +252,14 @@ class Quotas:
         covering = sorted([quota for quota in segment.covering if quota.max_bytes], key=_start_of, reverse=True)
         segment.covering = sorted(covering, key=_end_rank_of)
         quotas: list[Quota] = []
-        highest_start: bytes | None = None
+        highest = highest_used = b""  # of the earlier starts; an earlier quota is inner unless it starts lower
         for quota in segment.covering:
-            if highest_start is None or quota.start > highest_start:  # no earlier quota lies within it
-                highest_start = quota.start
+            start = _rank(quota.start)
+            if not quota.is_default or start > (highest if quota.is_unused else highest_used):
                 quotas.append(quota)
-            elif not quota.is_default:
-                quotas.append(quota)
+            highest = max(highest, start)
+            if not quota.is_unused:
+                highest_used = max(highest_used, start)
         segment.quotas, segment.counted = quotas, [quota for quota in segment.counted if quota.max_bytes]
         if segment.counted != quotas and not segment.is_queued:
             self._queue(segment)

@@ -8,7 +8,7 @@
 A change of a role touches only the ranges that the role has gained or lost.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 from sharedlogkv_replica.aio.long_work import WorkQueue
@@ -21,6 +21,24 @@ from sharedlogkv_replica.replication.state.applied_state import AppliedState
 _ALL_KEYS: Final = b"", None
 
 
+class _RoleRanges:
+    """The writable ranges of some roles. `counts` has the number of the roles for each range."""
+
+    def __init__(self) -> None:
+        self.counts: dict[KeyRange, int] = {}
+        self._by_role: dict[str, set[KeyRange]] = {}
+
+    def replace(self, role: str, ranges: set[KeyRange]) -> set[KeyRange]:
+        """Note the present ranges of a role, and return those that it has gained or lost."""
+        changed = self._by_role.pop(role, set()) ^ ranges
+        if ranges:
+            self._by_role[role] = ranges
+        for keys in changed:
+            if count := self.counts.pop(keys, 0) + (1 if keys in ranges else -1):
+                self.counts[keys] = count
+        return changed
+
+
 class QuotaKeeper:
     """Keeps the quotas of one map as the access file and the roles demand."""
 
@@ -31,8 +49,8 @@ class QuotaKeeper:
         self._policy = OPEN_POLICY
         self._callers: dict[str, Caller] = {}  # of the access file, by name
         self._listed: dict[KeyRange, int] = {}
-        self._role_ranges: dict[str, set[KeyRange]] = {}
-        self._role_counts: dict[KeyRange, int] = {}  # number of the roles that have each range
+        self._of_roles, self._of_used_roles = _RoleRanges(), _RoleRanges()
+        self._user_roles: dict[str, tuple[str, ...]] = {}
         self._work = WorkQueue()
         state.account_listeners.append(self._follow_accounts)
 
@@ -43,29 +61,33 @@ class QuotaKeeper:
         listed = {(prefix, prefix_end(prefix)): max_bytes for prefix, max_bytes in policy.quotas.items()}
         changed = [keys for keys in self._listed | listed if self._listed.get(keys) != listed.get(keys)]
         if policy.default_quota_bytes != self._policy.default_quota_bytes:
-            changed += self._role_counts
+            changed += self._of_roles.counts
         self._policy, self._listed = policy, listed
         self._store.quota_users.retry_unplaced()
         self._update(changed)
 
     def _follow_accounts(self, changes: AccountChanges) -> None:
-        changed = [keys for name in sorted(changes.roles - {ROOT}) for keys in self._follow_role(name)]
+        roles = set(changes.roles)
+        for name in changes.users:
+            old = self._user_roles.pop(name, ())
+            if name in self._accounts.users:
+                self._user_roles[name] = self._accounts.users[name].roles
+            roles |= {*old} ^ {*self._user_roles.get(name, ())}
+        changed: list[KeyRange] = []
+        for name in sorted(roles):
+            ranges = set(self._list_ranges(name)) - {_ALL_KEYS}
+            changed += self._of_roles.replace(name, ranges)
+            changed += self._of_used_roles.replace(name, ranges if self._accounts.members.get(name) else set())
         self._update(changed if self._policy.default_quota_bytes else ())
 
-    def _follow_role(self, name: str) -> set[KeyRange]:
-        """Note the present ranges of a role, and return those that it has gained or lost."""
-        old, new = self._role_ranges.pop(name, set()), set(self._list_ranges(name)) - {_ALL_KEYS}
-        if new:
-            self._role_ranges[name] = new
-        for keys in old ^ new:
-            if count := self._role_counts.pop(keys, 0) + (1 if keys in new else -1):
-                self._role_counts[keys] = count
-        return old ^ new
-
-    def _update(self, changed: Iterable[KeyRange]) -> None:
-        store, default_bytes = self._store, self._policy.default_quota_bytes
-        limits = {keys: self._listed.get(keys, default_bytes if keys in self._role_counts else 0) for keys in changed}
-        store.quotas.set_limits(limits, {keys for keys in limits if keys not in self._listed})
+    def _update(self, changed: Sequence[KeyRange]) -> None:
+        store = self._store
+        defaults = {keys for keys in changed if keys in self._of_roles.counts and keys not in self._listed}
+        limits = {
+            keys: self._policy.default_quota_bytes if keys in defaults else self._listed.get(keys, 0)
+            for keys in changed
+        }
+        store.quotas.set_limits(limits, defaults, {keys for keys in defaults if keys not in self._of_used_roles.counts})
         store.quota_users.set_writers(self._find_writable)
         if limits:
             self._count()
