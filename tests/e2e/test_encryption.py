@@ -238,3 +238,17 @@ def test_a_scheduled_backup_is_encrypted_and_fills_a_new_store(store: Store, mak
         copy.await_ready(timeout_seconds=300)
     assert read_applied(copy, copy.await_pods(1)) == applied
     assert not find_texts(planted, list_segments(copy))
+
+
+def test_only_an_encrypted_store_can_be_the_clone_of_an_encrypted_one(store: Store, make_store) -> None:
+    plain, clone = make_store("plain"), make_store("clone")
+    keep_keys(store, "first", "second")
+    create_store(store, keys=1000, encryption=with_key("first"))
+    planted, applied = plant(store), read_applied(store, store.await_pods(3))
+    spec = {"replicas": 1, "etcd": store.get()["spec"]["etcd"], "bootstrap": {"store": {"name": store.name}}}
+    plain.apply(**spec)
+    clone.apply(**spec, encryption=with_key("second"))
+    await_advice(plain, "RestoreFailed", "spec.encryption")
+    clone.await_ready(timeout_seconds=300)
+    assert read_applied(clone, clone.await_pods(1)) == applied
+    assert not find_texts(planted, [*list_segments(plain), *list_segments(clone)])

@@ -43,7 +43,7 @@ class Summary:
         header, keys, leases = self.header, self.totals["items"], self.totals["leases"]
         document: dict[str, Any] = {"location": self.location, "revision": header.revision, "time": header.time}
         document |= {"keys": keys, "leases": leases, "sizeBytes": self.size_bytes, "store": header.store or None}
-        document |= header.build_consistency_json() | header.build_encryption_json()
+        document |= {**header.build_consistency_json(), **header.build_encryption_json()}
         warnings = [*self._warn_of_missing_accounts(), *self.warnings]
         if header.eventual is not None and header.is_complete:
             streams.note(header.eventual.describe())
