@@ -352,15 +352,21 @@ def test_accounts_that_the_store_uses_otherwise_are_named_and_not_changed(tmp_pa
     ):
         add_user(etcd, "bob", "free")
         add_user(etcd, "shop", "taken", ("READ", b"a", b""))
+        add_user(etcd, "clerk", "used", ("READ", b"till", b""))
+        store.etcdctl("role", "add", "used")
+        store.etcdctl("user", "add", "own:secret")
+        store.etcdctl("user", "grant-role", "own", "used")
         store.etcdctl("role", "add", "taken")
         store.etcdctl("role", "grant-permission", "taken", "readwrite", "secret")
         done = slkv(*Move("import-etcd", etcd, store).words, SLKV_TOKEN="t" * 32)
-        assert json.loads(done.stdout)["warnings"][:3] == [
+        assert json.loads(done.stdout)["warnings"][:4] == [
             "could not copy the role 'taken': the store has this name already, with other permissions",
+            "could not copy the role 'used': the store has this name already, with other users",
             "could not copy the user 'bob': spec.access or the access file has this name",
             "could not copy the user 'shop': the role 'taken' of the store is another one",
         ]
         assert "taken" not in store.etcdctl("user", "get", "shop")
+        assert "till" not in store.etcdctl("role", "get", "used")
 
 
 @pytest.mark.slow

@@ -195,6 +195,9 @@ def test_errors_and_rights_are_those_of_the_model(history):
             name: (sorted(granted), model.passwords.get(name)) for name, granted in model.users.items()
         }
         assert all(list_rights(accounts.build_caller(name)) == model.list_rights(name) for name in model.users)
+        for name in model.users:
+            writable = [key for action, key in model.list_rights(name) if action is Action.WRITE]
+            assert accounts.find_writable(name).count(KEYS) == len(writable)
 
 
 @given(histories, st.data())
@@ -240,6 +243,17 @@ def test_a_new_right_or_another_users_change_refuses_no_write():
     leader.run(changes.AddUser("other", None))
     leader.run(changes.DeleteUser("other"))
     assert leader.accepts_write(USERS[1], revision)
+
+
+def test_repeated_steps_and_changes_of_others_let_no_rights_be_worked_out_again():
+    leader = Leader()
+    for change in SET_UP:
+        leader.run(change)
+    revision, writable = leader.accounts.revision, leader.accounts.find_writable(USERS[1])
+    for change in [*SET_UP[2:], changes.ChangePassword(USERS[1], SET_UP[0].password), changes.AddRole("other")]:
+        leader.run(change)
+    assert leader.accepts_write(USERS[1], revision)
+    assert leader.accounts.find_writable(USERS[1]) is writable
 
 
 def test_a_change_of_a_role_refuses_no_write_of_an_admin():

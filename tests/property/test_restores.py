@@ -7,7 +7,16 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.core.access.accounts import Accounts, Role, User
+from sharedlogkv_replica.core.access.accounts import (
+    Accounts,
+    PermissionType,
+    Role,
+    RolePermission,
+    User,
+    encode_role,
+    encode_user,
+)
+from sharedlogkv_replica.core.access.authorization import Action, is_allowed, key_end
 from sharedlogkv_replica.core.control_records import Restore, RestorePhase, decode_control_record
 from sharedlogkv_replica.core.records import NO_LEASE, records_from
 from sharedlogkv_replica.core.revisions import join_rev, lease_of
@@ -114,6 +123,52 @@ def test_clients_see_nothing_or_one_whole_backup_and_a_last_run_succeeds(seed):
         assert leader.content() == backups["last"][1]
     assert leader.revision >= FIRST_REVISION
     assert leader.run(Put(b"key", b"value"))
+
+
+permissions = st.builds(RolePermission, st.just(b"a"), st.sampled_from([b"", b"c"]), st.sampled_from(PermissionType))
+saved_roles = st.dictionaries(st.sampled_from("rs"), st.builds(Role, st.tuples() | st.tuples(permissions)), min_size=1)
+saved_users = st.dictionaries(
+    st.sampled_from(["ada", "bob", "root"]),
+    st.builds(User, st.sampled_from([("r",), ("r", "s"), ("root",)])),
+    min_size=1,
+)
+saved_accounts = st.builds(LoadAccounts, saved_roles, saved_users)
+
+
+def build_accounts(saved):
+    """Return the accounts of a log that may have lost the roles of some users."""
+    accounts = Accounts()
+    accounts.apply(records_from(0, [encode_role(*each) for each in saved.roles.items()]))
+    accounts.apply(records_from(0, [encode_user(*each) for each in saved.users.items()]))
+    return accounts
+
+
+def list_rights(accounts, name):
+    caller = accounts.build_caller(name)
+    return {(action, key) for action in Action for key in (b"a", b"b") if is_allowed(caller, action, key, key_end(key))}
+
+
+@given(saved_accounts, st.lists(st.tuples(saved_accounts, st.booleans()), min_size=1, max_size=3))
+def test_equal_names_give_no_right_whichever_restores_came_before(own, restores):
+    leader = Leader()
+    accounts = leader.accounts = build_accounts(own)
+    for number, (backup, finishes) in enumerate(restores):
+        run, source = str(number), build_accounts(backup)
+        while not leader.send(BeginRestore(run, BACKUP_REVISION, FIRST_REVISION, run)):
+            pass
+        before = {name: list_rights(accounts, name) for name in accounts.users}
+        assert own.users.keys() <= before.keys()
+        known = {"root", *backup.roles, *accounts.roles}
+        users = {name: user for name, user in backup.users.items() if known.issuperset(user.roles)}
+        for part in [LoadAccounts(roles=backup.roles), LoadAccounts(users=users)] * 2:
+            leader.send(LoadBackup(run, 0, (), (), part))
+        if finishes:
+            leader.send(FinishRestore(run, 0, 0))
+        assert {name: list_rights(accounts, name) for name in before} == before
+        equal = {name for name, role in backup.roles.items() if role.permissions == accounts.roles[name].permissions}
+        for name in users.keys() - before.keys():
+            assert list_rights(accounts, name) <= list_rights(source, name)
+            assert {"root", *equal} & set(users[name].roles) <= set(accounts.users[name].roles)
 
 
 def test_a_run_that_a_late_begin_brings_back_is_refused():

@@ -168,6 +168,7 @@ def test_a_name_of_the_access_file_stays_with_its_user(start, slkv, closed_backu
     target = start(file_users=[build_user("shop", "read", prefix="other/")])
     assert "its own version of the user 'shop'" in slkv(target.url, "restore", closed_backup, SLKV_TOKEN=ADMIN).notes
     assert find_status(target, SHOP_KEY, basic("shop")) == 401
+    assert names_of(target)[0] == ["root"]
 
 
 def test_users_wait_in_a_store_without_user_management(start, slkv, closed_backup):
@@ -217,6 +218,20 @@ def test_an_admin_gets_a_token_to_complete_an_interrupted_restore(start, slkv, c
     interrupt_restore(target, SLKV_TOKEN=enable_auth(target))
     token = call(target, "authenticate", name="root", password=password_of("root"))["token"]
     assert slkv(target.url, "restore", closed_backup, SLKV_TOKEN=token).status == 0
+
+
+def test_a_restored_user_gets_no_role_that_allows_more_than_in_the_backup(
+    start, slkv, closed_backup, interrupt_restore
+):
+    target = start(file_users=[])
+    add_tenant(target, "shop", prefix="billing")
+    call(target, "user/delete", name="shop")
+    interrupt_restore(target, SLKV_TOKEN=ADMIN)
+    for _ in range(2):
+        kept, withheld = slkv(target.url, "restore", closed_backup, "-o", "json", SLKV_TOKEN=ADMIN).json()["warnings"]
+        assert kept == "the store keeps its own version of the role 'shop'"
+        assert withheld.startswith("the user 'shop' did not get the role 'shop'")
+        assert find_status(target, "/v1/kv/billing/card", basic("shop")) == 403
 
 
 def test_a_cancelled_restore_leaves_the_users_of_the_store(start, slkv, interrupt_restore):

@@ -88,7 +88,7 @@ async def test_another_user_learns_only_the_time_of_a_lease(store):
     assert await refused(blog.call("Put", key=b"blog/a", lease=1)) == not_found
     assert await refused(blog.call("LeaseRevoke", ID=1)) == not_found
     assert (await blog.call("LeaseKeepAlive", ID=1)).TTL == 0
-    assert (await blog.call("LeaseTimeToLive", ID=1, keys=True)).TTL == -1
+    assert (await blog.call("LeaseTimeToLive", ID=1, keys=True)).TTL > 0
     assert not (await blog.call("LeaseLeases")).leases
     assert (await blog.call("LeaseTimeToLive", ID=1)).grantedTTL == 600
     assert len((await (await log_in(store, "admin")).call("LeaseLeases")).leases) == 1

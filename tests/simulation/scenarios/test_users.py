@@ -89,6 +89,27 @@ async def test_a_replica_that_is_behind_writes_nothing_with_a_right_that_has_end
 
 
 @with_users
+async def test_a_keepalive_at_a_replica_that_is_behind_fails_only_if_the_lost_right_concerns_its_lease(store):
+    leader, follower, _ = await find_roles(store)
+    root, network, link = connect(store, leader), store.world.network, (BROKER_HOST, follower.address)
+    await add_tenant(root, "shop")
+    await root.call("RoleGrantPermission", name="shop", perm={"permType": "WRITE", "key": b"old"})
+    await enable_auth(root)
+    shop = connect(store, follower)
+    await authenticate(shop, "shop")
+    for lease, key in ((1, b"shop/a"), (2, b"old")):
+        await shop.call("LeaseGrant", ID=lease, TTL=60)
+        await shop.call("Put", key=key, lease=lease)
+
+    network.cut(link)
+    await root.call("RoleRevokePermission", role="shop", key=b"old")
+    keepalives = await shop.open("LeaseKeepAlive", *(pb.LeaseKeepAliveRequest(ID=each) for each in (1, 2, 1)))
+    await asyncio.sleep(0.5)
+    network.heal(link)
+    assert [(await keepalives.receive()).TTL for _ in range(3)] == [60, 0, 60]
+
+
+@with_users
 async def test_users_and_tokens_survive_a_failover_and_a_compaction_and_deleted_ones_stay_away(store):
     leader, follower, _ = await find_roles(store)
     root = connect(store, follower)

@@ -18,10 +18,10 @@ COUNT = 10_000
 IDS = [LeaseId(digest([b"%d" % number])[:16]) for number in range(COUNT)]
 
 
-def fill(store: Store) -> Store:
-    """Add `COUNT` keys with a lease each. The first three leases belong to `ada`."""
+def fill(store: Store, other: str = "bob") -> Store:
+    """Add `COUNT` keys with a lease each. The first three leases belong to `ada`, and the rest to `other`."""
     for number, lease_id in enumerate(IDS):
-        grant = encode_lease(lease_id, Lease(60, "ada" if number < 3 else "bob", ends_when_empty=True))
+        grant = encode_lease(lease_id, Lease(60, "ada" if number < 3 else other, ends_when_empty=True))
         store.apply(records_from(Offset(0), [grant, Entry(b"%d" % number, b"", b"1 1 1 " + lease_id.encode())]))
     return store
 
@@ -57,21 +57,26 @@ def test_a_cleared_map_is_freed_in_slices() -> None:
     assert not store.garbage
 
 
-@pytest.mark.parametrize(("user", "own"), [("ada", IDS[:3]), ("bob", IDS[3:])])
-def test_a_page_of_leases_passes_over_a_limited_number_of_other_users_leases(user: str, own: list[LeaseId]) -> None:
-    leases, caller, pages = fill(Store()).leases, Caller(user, [(Action.WRITE, b"")]), [{"cursor": NO_LEASE}]
+@pytest.mark.parametrize(
+    ("user", "other", "own", "page_count"),
+    [("ada", "bob", IDS[:3], 1), ("ada", "", IDS[:3], 3), ("bob", "bob", IDS[3:], 10)],
+)
+def test_a_page_passes_over_no_lease_of_another_user_and_over_a_limited_number_without_user(
+    user: str, other: str, own: list[LeaseId], page_count: int
+) -> None:
+    leases, caller, pages = fill(Store(), other).leases, Caller(user, [(Action.WRITE, b"own/")]), [{"cursor": NO_LEASE}]
     while "cursor" in pages[-1]:
         pages.append(
             json.loads(render_lease_page(scan_leases(leases, LeasePageQuery(pages[-1]["cursor"], 1000), caller)))
         )
     assert [lease["id"] for page in pages[1:] for lease in page["leases"]] == sorted(own)
-    assert len(pages[1:]) >= 3
+    assert len(pages[1:]) == page_count
     assert not {page.get("cursor") for page in pages} & (set(IDS) - set(own))
 
 
 def test_a_page_of_leases_is_also_limited_if_clients_have_chosen_consecutive_ids() -> None:
     store = Store()
-    lease = Lease(60, "bob", ends_when_empty=False)
+    lease = Lease(60, "", ends_when_empty=False)
     store.apply(records_from(Offset(0), [encode_lease(lease_id_of(number), lease) for number in range(1, COUNT)]))
     page = scan_leases(store.leases, LeasePageQuery(NO_LEASE, 1000), Caller("ada", [(Action.WRITE, b"")]))
     assert (page.leases, page.last) == ([], lease_id_of(PAGE_SCAN_LEASES))

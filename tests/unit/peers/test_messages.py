@@ -125,6 +125,7 @@ WRITES = [
     Transaction((AddUser("ü" * 128, PasswordHash(100, bytes(16), bytes(32))),), auth_revision=LAST_REVISION),
     Transaction((GrantPermission("role", RolePermission(bytes(4000), bytes(4001), PermissionType.WRITE)),)),
     Transaction((ReadLeaseTtl(LEASE),)),
+    Transaction((DescribeLease(LEASE, of_any_user=True),), writable=bytes(70_000)),
     Transaction((Branch((WIDEST_COMPARE,), (WIDEST_RANGE, Update(b"k", b"v", LEASE)), (Branch(), DeleteRange(b"a"))),)),
 ]
 
