@@ -1962,7 +1962,7 @@ components:
       headers: *problem-headers
       content: *problem
     LeaseNotFound:
-      description: "`lease-not-found`: the lease has ended, never existed, or belongs to another user."
+      description: "`lease-not-found`: the lease has ended, never existed, or this user may not use it."
       headers: *problem-headers
       content: *problem
     RestoreStep:

@@ -128,6 +128,17 @@ class Run:
         await self.store.grant("api", below("/api/"))
         await self.store.call("admin", "UserGrantRole", user="api", role="api")
 
+    async def take_name(self) -> None:
+        """Let the name of a holder belong to somebody else for a while."""
+        holder, before = self.random.choice(HOLDERS), self.file_users
+        self.file_users = before | {holder: "/b/"}
+        self.set_access()
+        assert not (await self.store.call(holder, "LeaseKeepAlive", ID=self.leases[holder])).TTL
+        assert await self.store.refusal(holder, "LeaseRevoke", ID=self.leases[holder])
+        self.file_users = before
+        self.set_access()
+        await self.watch(holder)
+
     async def switch_auth(self) -> None:
         self.set_access(open=True)
         await self.store.add_user("root", "root")
@@ -242,6 +253,7 @@ class Run:
     async def check_holders(self) -> None:
         for holder, lease in self.leases.items():
             assert (await self.store.call(holder, "LeaseKeepAlive", ID=lease)).TTL, f"{holder} has lost its lease"
+            assert lease in [each.ID for each in (await self.store.call(holder, "LeaseLeases")).leases]
             written = await self.store.call(holder, "Put", key=f"/{holder}/alive".encode(), lease=lease)
             events = (await self.watches[holder].next()).events
             assert [event.kv.mod_revision for event in events] == [written.header.revision]
@@ -250,6 +262,13 @@ class Run:
         user = self.random.choice((*USERS, "f1"))
         assert await self.find_rights(user) == self.list_given(user)
         assert await self.store.refusal("f1", "LeaseRevoke", ID=self.leases[self.random.choice(HOLDERS)])
+        reads, writes = self.rights_of(user, "READ"), self.rights_of(user, "WRITE")
+        for holder, lease in self.leases.items() if reads or writes else ():
+            key = f"/{holder}/alive".encode()
+            found = await self.store.call(user, "LeaseTimeToLive", ID=lease, keys=True)
+            assert (found.TTL > 0, key in found.keys) == (True, any(has(keys, key) for keys in reads))
+            if not any(has(keys, key) for keys in writes):
+                assert await self.store.refusal(user, "LeaseRevoke", ID=lease)
 
 
 WEIGHTS = {
@@ -262,6 +281,7 @@ WEIGHTS = {
     Run.delete_user: 1,
     Run.change_file: 1,
     Run.provision_again: 1,
+    Run.take_name: 1,
     Run.switch_auth: 1,
     Run.open_and_close: 1,
     Run.restore: 1,
@@ -330,6 +350,9 @@ async def measure_costs(seed: int, size: int) -> dict[str, int]:
             "status": lambda: store.call(name, "Status"),
             "narrower right": lambda: store.grant(name, below(f"/{name}/k")),
             "further right of the wide role": lambda: store.grant("wide", below("other/")),
+            "list of leases": lambda: store.call(name, "LeaseLeases"),
+            "login": lambda: store.call(name, "Authenticate", name=name, password=password_of(name)),
+            "further key of a lease": lambda: store.call("api", "Put", key=b"/api/k", lease=1),
             "keepalive": lambda: store.call("api", "LeaseKeepAlive", ID=1),
         }
         costs["new tenant"] = await count_lines(store.add_tenant(name))
