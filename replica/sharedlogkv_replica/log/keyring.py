@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from sharedlogkv.inputs.files import UnusableFile, read_file
-from sharedlogkv.kafka.topic_keys import derive_key_id, parse_key
+from sharedlogkv.inputs.topic_keys import derive_key_id, parse_key
 from sharedlogkv_replica.aio import idle
 from sharedlogkv_replica.errors import EncryptionKeyMissing
 

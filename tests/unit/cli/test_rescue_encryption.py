@@ -17,7 +17,7 @@ from sharedlogkv.cli.plugin.rescue.file_key import provide_keys, require_stored
 from sharedlogkv.cli.plugin.rescue.files import encrypt_plain_file, find_file, verify_earlier_file
 from sharedlogkv.cli.plugin.rescue.plan import build_plan, needs_rescue
 from sharedlogkv.cli.plugin.rescue.screen import format_plan, list_remaining_steps
-from sharedlogkv.kafka.topic_keys import derive_key_id, parse_key
+from sharedlogkv.inputs.topic_keys import derive_key_id, parse_key
 from tests.support.rescue_states import HEADER, NEW_FILE, REQUEST, SAVED, build_progress, observe, replica
 
 A, B = (base64.b64encode(letter * 32) for letter in (b"a", b"b"))

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from sharedlogkv.kafka.topic_keys import derive_key_id, parse_key
+from sharedlogkv.inputs.topic_keys import derive_key_id, parse_key
 from sharedlogkv_operator.clients.replicas import parse_replica_status
 from sharedlogkv_operator.core.errors import KubeUnavailable
 from sharedlogkv_operator.core.model.conditions import TRUE, parse_conditions

@@ -6,7 +6,7 @@ from sharedlogkv_operator.core.json_fields import ApiStruct
 
 
 class KeyRef(ApiStruct, frozen=True):
-    """A key. Only the id identifies it; see `sharedlogkv.kafka.topic_keys`."""
+    """A key. Only the id identifies it; see `sharedlogkv.inputs.topic_keys`."""
 
     name: str
     id: str

@@ -20,7 +20,7 @@ from typing import Final
 
 from msgspec import structs
 
-from sharedlogkv.kafka.topic_keys import derive_key_id, parse_key
+from sharedlogkv.inputs.topic_keys import derive_key_id, parse_key
 from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.encryption import EncryptionSpec, EncryptionStatus, KeyRef
 from sharedlogkv_operator.core.model.outcome import Replicas

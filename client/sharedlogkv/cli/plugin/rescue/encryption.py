@@ -12,7 +12,7 @@ from typing import Final, TypeAlias
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.rescue.observation import Observation
 from sharedlogkv.cli.plugin.rescue.progress import Progress
-from sharedlogkv.kafka.topic_keys import derive_key_id, parse_key
+from sharedlogkv.inputs.topic_keys import derive_key_id, parse_key
 
 Secrets: TypeAlias = Mapping[str, Mapping[str, bytes] | None]
 """The entries of each Secret of `list_key_secrets`; None for a missing Secret."""

@@ -1,4 +1,4 @@
-"""The keys of an encrypted topic, as the operator finds them in a Secret and a replica in a folder.
+"""The keys of an encrypted topic, as the operator and the plugin find them in a Secret, and a replica in a folder.
 
 A key is known by its id, which follows from its bytes. Its name is only for people: a renamed key still works, and
 other bytes under the same name are another key.
