@@ -21,7 +21,7 @@ spec:
       memory: 4Gi
     limits:
       memory: 4Gi
-  # Keep the sum of all quotas below this limit. Otherwise the tenants together can still fill the store.
+  # Let this cover all quotas, 20 kB more for each, and all other data. Then each tenant can always fill its quota.
   maxBytes: 2Gi
   etcd:
     enabled: true
@@ -47,6 +47,7 @@ spec:
     limits:
       writeBytesPerSecond: 2Mi
       readBytesPerSecond: 20Mi
+    # For a tenant's keys and leases. A role for a wider prefix, such as /, takes no room from the tenants.
     defaultQuotaBytes: 100Mi
     quotas:
       # A tenant's prefix is its dataStoreSchema between slashes.

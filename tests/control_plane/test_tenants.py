@@ -60,7 +60,7 @@ def test_a_full_tenant_that_floods_the_store_costs_the_other_no_write_and_no_wat
             churn.await_writes()
         for status in (replica.status() for replica in replicas):
             noisy, quiet = status["quotas"]
-            assert 0.99 * QUOTA_BYTES["noisy"] < noisy["usedBytes"] <= QUOTA_BYTES["noisy"]
+            assert 0.99 * QUOTA_BYTES["noisy"] < noisy["usedBytes"] <= QUOTA_BYTES["noisy"] + 16 * 600  # reserve leases
             assert (quiet["prefix"], status["warnings"]) == ("/quiet/", [])
     print(flood)
     assert flood.keys() >= {"create full", "put full", "small rewrite ok", "large rewrite ok", "list ok", "watch ok"}

@@ -75,8 +75,9 @@ class Leader:
         self.reported_at: dict[LeaseId, float] = {}  # when the timers have last returned a lease
 
     def _change_quotas(self) -> None:
+        removed = dict.fromkeys(self.model.quotas, 0)
         self.model.quotas = draw_quotas(self.random) if self.random.random() < 0.5 else {}
-        self.store.quotas.set_limits(self.model.quotas)
+        self.store.quotas.set_limits(removed | self.model.quotas)
         assert not self.store.count_quotas_slice()
 
     def submit(self) -> None:

@@ -100,6 +100,7 @@ class _AccessFile(msgspec.Struct, rename="camel"):
             The admin port has a fixed limit of connections.
         quotas: Size limits of prefixes.
         default_quota_bytes: Quota of each other range that a role from etcd's API may write, unless it has all keys.
+            It excludes inner quotas.
         history_starts: Each has a `prefix`, and the `revision` before which only readers of all keys see its past
             (docs/access.md#remove-a-tenant).
         cors_origins: Origins of the pages that may send requests from a browser.
