@@ -16,9 +16,10 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, pr
 
 from sharedlogkv.cli.argument_types import parse_keep_for
 from sharedlogkv.cli.backup import save
+from sharedlogkv.cli.backup.age_keys import NO_KEYS, AgeKeys, derive_recipient, generate_identity
 from sharedlogkv.cli.backup.catalog import build_name
 from sharedlogkv.cli.backup.clean_up import clean_up
-from sharedlogkv.cli.backup.file_format import BackupWriter, parse_head
+from sharedlogkv.cli.backup.file_format import open_writer, parse_head
 from sharedlogkv.cli.backup.folder import read_folder
 from sharedlogkv.cli.backup.locations import Location
 from sharedlogkv.cli.backup.storage import StoredFile
@@ -110,17 +111,18 @@ class FolderMachine(RuleBasedStateMachine):
         store = self.stores[index % len(self.stores)]
         store.revision, store.keys, self.now = store.revision + 1, keys, self.now + timedelta(hours=hours)
 
-    def back_up(self, store, clock_error, arguments):
+    def back_up(self, store, clock_error, arguments, keys):
         folder = read_folder(self.location)
         yield
         header = save._build_header(
-            Present(store.summarize(self.now), "linearizable"), now=self.now + clock_error, is_past=False
+            Present(store.summarize(self.now), "linearizable"), keys, now=self.now + clock_error, is_past=False
         )
         header = virtual_time.run(save._place_in_folder(None, folder, header, is_latest=True))
         began = self.now
         yield
-        writer, location = BackupWriter((file := io.BytesIO()).write, header), FOLDER + build_name(header)
-        writer.finish()
+        file, location = io.BytesIO(), FOLDER + build_name(header)
+        with open_writer(file.write, header, keys.recipients) as writer:
+            writer.finish()
         assert location not in self.written
         self.storage.files[location] = file.getvalue(), self.now
         self.written[location] = SimpleNamespace(location=location, store=store, header=header, began=began)
@@ -138,10 +140,12 @@ class FolderMachine(RuleBasedStateMachine):
         clock_error=CLOCK_ERRORS,
         retention=st.sampled_from([(1, None), (1, None), (2, None), (None, "1d"), (1, "30")]),
         steps=st.sampled_from([1, 2, 3, 4, 4, 4]),
+        is_encrypted=st.booleans(),
     )
-    def start_backup(self, index, clock_error, retention, steps):
+    def start_backup(self, index, clock_error, retention, steps, is_encrypted):
+        keys = AgeKeys((derive_recipient(generate_identity()),)) if is_encrypted else NO_KEYS
         arguments = Namespace(keep_count=retention[0], keep_for=retention[1] and parse_keep_for(retention[1]))
-        self.runs.append(self.back_up(self.stores[index % len(self.stores)], clock_error, arguments))
+        self.runs.append(self.back_up(self.stores[index % len(self.stores)], clock_error, arguments, keys))
         self.continue_backup(len(self.runs) - 1, steps)
 
     @precondition(lambda self: self.runs)
