@@ -4,6 +4,7 @@
     python -m tests.chaos run --seconds 1800                 run all nemeses in rounds for half an hour
     python -m tests.chaos run --seed 7 --nemesis race        run one nemesis once, with the requests of seed 7
     python -m tests.chaos run --beside a98a1b3               with replicas of an earlier release among the others
+    python -m tests.chaos run --encrypted                    on an encrypted topic; each restart switches the key
     python -m tests.chaos check FOLDER/history.jsonl         check a recorded history again
 
 `run` works inside `testbed sh`, in a testbed with `--brokers 3 --hosts 4`. The same seed gives the same requests and
@@ -91,6 +92,7 @@ def _run(options: argparse.Namespace) -> int:
         clients=options.clients,
         program=options.program or replica_program(),
         earlier_program=options.beside.replica_program() if options.beside else (),
+        is_encrypted=options.encrypted,
         say=say,
     )
     try:
@@ -113,8 +115,10 @@ def split_nemeses(options: Options) -> tuple[list[str], list[str]]:
     """Return the names of the nemeses that lose no write, and of those that do. Each kind has a run of its own.
 
     Raises:
-        ValueError: a nemesis that `options` names does not work with the other options.
+        ValueError: encryption, or a nemesis that `options` names, does not work with the other options.
     """
+    if options.is_encrypted and (options.earlier_program or options.write_mode is WriteMode.READ_ONLY):
+        raise ValueError("--encrypted needs replicas that write, and no --beside")
     may_lose = options.write_mode is WriteMode.LEADER and not options.earlier_program
     if not options.nemeses:
         losses = choose_losses(is_short_run=options.seconds is None) if may_lose else []
@@ -166,6 +170,7 @@ def _parser() -> argparse.ArgumentParser:
     )
     modes = [mode.value for mode in WriteMode]
     start.add_argument("--write-mode", default="Leader", choices=modes, help="default: Leader")
+    start.add_argument("--encrypted", action="store_true", help="encrypt the topic and the backups")
     start.add_argument("--no-recreation", action="store_true", help="do not delete the topic at the end")
     start.add_argument("--clients", type=int, default=10, help="number of concurrent clients (default: 10)")
     start.add_argument("--program", type=shlex.split, help="command that starts a replica (default: the compiled one)")

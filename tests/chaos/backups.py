@@ -11,6 +11,8 @@ import sys
 from pathlib import Path
 from typing import Final
 
+import pyrage
+
 from tests.chaos.http_client import HTTP_PORT
 from tests.chaos.robustness.judge import Judgement
 from tests.chaos.robustness.observations import Item, group_of
@@ -19,17 +21,23 @@ from tests.chaos.scene import Scene
 
 PAUSE_SECONDS: Final = 4.0
 _KINDS: Final = {"present": [], "past": ["--at", "2s"]}
+_IDENTITY_FILE: Final = "identity"
 
 
 async def take_backups(scene: Scene) -> None:
     """Run `slkv backup` again and again, until cancelled. A fault may make it fail."""
     folder = scene.folder / "backups"
     folder.mkdir()
+    suffix, recipients = ".gz", []
+    if scene.watch.codec.is_encrypted:
+        identity = pyrage.x25519.Identity.generate()
+        (folder / _IDENTITY_FILE).write_text(str(identity))
+        suffix, recipients = ".age", [f"--recipient={identity.to_public()}"]
     urls = [f"{replica.address}:{HTTP_PORT}" for replica in scene.replicas]
     with (folder / "output").open("ab") as output:
         for number, (kind, options) in enumerate(itertools.cycle(_KINDS.items())):
             urls = [*urls[1:], urls[0]]
-            words = ["backup", str(folder / f"{kind}-{number}.gz"), "--url", ",".join(urls), *options]
+            words = ["backup", str(folder / f"{kind}-{number}{suffix}"), "--url", ",".join(urls), *options, *recipients]
             command = await asyncio.create_subprocess_exec(
                 sys.executable, "-m", "sharedlogkv.cli", *words, stdout=output, stderr=output
             )
@@ -44,14 +52,22 @@ async def take_backups(scene: Scene) -> None:
 
 def judge_backups(folder: Path, topic: TopicHistory) -> Judgement:
     """Compare all backups of a run. `topic` must have the whole log."""
-    paths = {kind: sorted((folder / "backups").glob(f"{kind}-*.gz")) for kind in _KINDS}
+    paths = {kind: sorted((folder / "backups").glob(f"{kind}-*")) for kind in _KINDS}
     breaches = [breach for found in paths.values() for path in found for breach in check_backup(path, topic)]
     return Judgement(breaches, {f"backups of the {kind}": len(found) for kind, found in paths.items()})
 
 
+def _unpack(path: Path) -> bytes:
+    content = path.read_bytes()
+    if path.suffix == ".age":
+        identity = pyrage.x25519.Identity.from_str(path.with_name(_IDENTITY_FILE).read_text())
+        content = pyrage.decrypt(content.partition(b"\n")[2], [identity])
+    return gzip.decompress(content)
+
+
 def check_backup(path: Path, topic: TopicHistory) -> list[str]:
     """Return the differences between a backup and the topic, except in groups that another program has written."""
-    header, *pages, last = map(json.loads, gzip.decompress(path.read_bytes()).splitlines())
+    header, *pages, last = map(json.loads, _unpack(path).splitlines())
     revision, items = header["revision"], [item for page in pages for item in page.get("items", ())]
     found = {
         (Item(item["key"], item["value"], item["version"], item.get("lease")), item.get("writes", 1))

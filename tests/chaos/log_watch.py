@@ -34,6 +34,7 @@ from sharedlogkv_replica.core.keys import is_reserved
 from sharedlogkv_replica.core.records import LogRecord
 from sharedlogkv_replica.log.base import REV_HEADER
 from tests.chaos.robustness.topic import COMPACTION_KEY, LEASE_KEY_PREFIX, TopicHistory
+from tests.chaos.topic_codec import PLAIN, TopicCodec
 from tests.support.waiting import wait_until
 
 _POLL_SECONDS: Final = 0.2
@@ -131,12 +132,14 @@ class LogWatch(LogContents):
     """Reads a topic from its beginning in a thread, until the end of the `with` block.
 
     Attributes:
+        codec: makes the topic's records plain.
         position: the next offset to read.
         timestamp_ms: the broker's timestamp of the last record, in ms since the epoch.
     """
 
-    def __init__(self, bootstrap_servers: str, topic: str) -> None:
+    def __init__(self, bootstrap_servers: str, topic: str, codec: TopicCodec = PLAIN) -> None:
         super().__init__()
+        self.codec = codec
         self.position = 0
         self.timestamp_ms = 0
         self._bootstrap_servers = bootstrap_servers
@@ -189,7 +192,7 @@ class LogWatch(LogContents):
 
     def read_again(self) -> "LogWatch":
         """Read the log again, from its beginning to the present position. The result lacks what compaction removed."""
-        with LogWatch(self._bootstrap_servers, self._topic) as again:
+        with LogWatch(self._bootstrap_servers, self._topic, self.codec) as again:
             again.await_position(self.position)
         return again
 
@@ -209,4 +212,4 @@ class LogWatch(LogContents):
     def _add_message(self, message: Message, offset: int) -> None:
         if (key := message.key()) is not None:
             rev = dict(message.headers() or []).get(REV_HEADER)
-            self.add((offset, key, message.value(), rev), read_at=time.monotonic_ns())
+            self.add(self.codec.decode((offset, key, message.value(), rev)), read_at=time.monotonic_ns())

@@ -49,7 +49,7 @@ async def recreate_the_log(scene: Scene, *, seed: int) -> None:
         ]
         scene.say(f"  all have given up; {len(answered)} acknowledged writes afterwards")
         puts = {op.invocation.value for op in history if op.invocation.kind == "put" and op.written is not None}
-        with LogWatch(scene.kafka.bootstrap_servers, scene.topic) as new:
+        with LogWatch(scene.kafka.bootstrap_servers, scene.topic, scene.watch.codec) as new:
             new.await_position(longer)
             strays = sorted(puts & new.values)
     breaches += shared.unexpected_answers + check_answers(history)
@@ -60,7 +60,8 @@ async def recreate_the_log(scene: Scene, *, seed: int) -> None:
 def _recreate(scene: Scene, records: int, keys: list[str]) -> None:
     scene.kafka.delete_topic(scene.topic)
     scene.kafka.create_topic(scene.topic, config=TOPIC_CONFIG, replication_factor=_COPIES)
-    scene.kafka.produce(scene.topic, [Entry(keys[n % len(keys)].encode(), _GHOST) for n in range(records)])
+    ghosts = [Entry(keys[n % len(keys)].encode(), _GHOST) for n in range(records)]
+    scene.kafka.produce(scene.topic, scene.watch.codec.encode(ghosts))
 
 
 def _has_given_up(status: object) -> bool:

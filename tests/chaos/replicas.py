@@ -4,6 +4,7 @@ All methods block, so the run calls them in threads. They only work inside `test
 processes of all hosts.
 """
 
+import itertools
 import json
 import os
 import signal
@@ -16,6 +17,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from tests.chaos.http_client import ADMIN_PORT, HTTP_PORT
+from tests.chaos.topic_codec import PLAIN, TopicCodec
 from tests.chaos.wall_clock import WallClock
 from tests.support.replica.client import ReplicaClient
 from tests.support.waiting import DeadlinePassed, wait_until
@@ -47,6 +49,7 @@ class Setting:
         earlier_program: the same command for an earlier release, in a run that mixes two releases; else empty.
         lease_seconds: length of the leader's lease.
         has_zones: False if the replicas are not told their zones.
+        codec: has the keys of an encrypted topic. Each restart of a replica switches to another key.
     """
 
     testbed: str
@@ -58,6 +61,7 @@ class Setting:
     earlier_program: Sequence[str] = ()
     lease_seconds: float = 3.0
     has_zones: bool = True
+    codec: TopicCodec = PLAIN
 
     @property
     def has_etcd_port(self) -> bool:
@@ -98,6 +102,7 @@ class Replica:
         self.clock = WallClock(setting.folder / f"{self.name}.clock")
         self.has_earlier_release = False
         self._setting = setting
+        self._key_numbers = itertools.count(0, number)
         self._zone = layout.zone(number) if setting.has_zones else ""
         self._process: subprocess.Popen[bytes] | None = None
         self._output_start = 0  # where the output of the present process begins, in bytes
@@ -113,11 +118,12 @@ class Replica:
         variables.append("PYTHONFAULTHANDLER=1")  # print all stacks on SIGABRT
         there = [setting.testbed, "sh", "--host", self.host, *launcher, "env", *variables]
         program = setting.earlier_program if self.has_earlier_release else setting.program
+        keys = [f"--{name}={value}" for name, value in setting.codec.build_options(next(self._key_numbers)).items()]
         environ = {name: value for name, value in os.environ.items() if not name.startswith("SLKV_REPLICA_")}
         with self.output.open("ab") as output:
             self._output_start = output.tell()
             self._process = subprocess.Popen(
-                [*there, *program, *setting.flags(self.name, self.address), "--zone", self._zone],
+                [*there, *program, *setting.flags(self.name, self.address), "--zone", self._zone, *keys],
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,

@@ -33,6 +33,7 @@ from tests.chaos.robustness.observations import Observations
 from tests.chaos.robustness.traffic import robustness_traffic
 from tests.chaos.samples import Samples
 from tests.chaos.scene import TOPIC_CONFIG, Scene
+from tests.chaos.topic_codec import PLAIN, EncryptedCodec
 from tests.chaos.workload import SharedState, Workload
 from tests.support.background import in_background
 from tests.support.log.kafka import KafkaCluster
@@ -62,6 +63,7 @@ class Options:
         program: command that starts a replica.
         earlier_program: the same command for an earlier release, which then runs in one or two replicas; else empty.
         lease_seconds: length of the leader's lease.
+        is_encrypted: True to encrypt the topic and the backups.
         say: prints a message about the progress.
     """
 
@@ -78,6 +80,7 @@ class Options:
     program: Sequence[str] = field(default_factory=replica_program)
     earlier_program: Sequence[str] = ()
     lease_seconds: float = 3.0
+    is_encrypted: bool = False
     say: Callable[[str], None] = print
 
 
@@ -115,12 +118,13 @@ async def run(options: Options) -> Report:
         program=options.program,
         earlier_program=options.earlier_program,
         lease_seconds=options.lease_seconds,
+        codec=EncryptedCodec(folder / "keys", log_id) if options.is_encrypted else PLAIN,
     )
     replicas = [Replica(setting, number) for number in range(1, REPLICAS + 2)]
     with ExitStack() as stack:
         for replica in replicas:
             stack.callback(replica.end)
-        watch = stack.enter_context(LogWatch(options.bootstrap_servers, topic))
+        watch = stack.enter_context(LogWatch(options.bootstrap_servers, topic, setting.codec))
         recorder = stack.enter_context(Recorder(folder / "history.jsonl"))
         live, fresh = replicas[:REPLICAS], replicas[REPLICAS]
         shared = SharedState({replica.name: replica.address for replica in live}, recorder, log_id)
@@ -238,6 +242,7 @@ def _check_log(scene: Scene, history: Sequence[Operation], report: Report) -> No
     """Check that the log fences earlier leaders, and that it contains every acknowledged value."""
     scene.watch.await_position(max(replica.status()["log"]["position"] for replica in scene.replicas))
     report.facts.append(f"{len(scene.watch.claims)} terms")
+    scene.watch.codec.judge(report.facts, report.breaches)
     report.breaches += check_fence(scene.watch.seen)
     report.breaches += check_all_logged(history, scene.watch.values)
 

@@ -6,10 +6,13 @@ from pathlib import Path
 import pytest
 
 from tests.etcd.support.cluster import Cluster, chosen_server, running_cluster
+from tests.etcd.support.encryption import IS_ENCRYPTED
 
 
 def pytest_report_header() -> str:
-    return f"server of etcd's API: {chosen_server().value}"
+    return (
+        f"server of etcd's API: {chosen_server().value}; log of a replica: {'encrypted' if IS_ENCRYPTED else 'plain'}"
+    )
 
 
 @pytest.fixture

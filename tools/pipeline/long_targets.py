@@ -22,6 +22,9 @@ def list_long_stages(options: Options) -> list[LongStage]:
         "newest clients", 300, "tests/integration/cli", "tests/integration/client", "-m", "not slow"
     )
     etcd = options.pytest("etcd slow", 1500, "tests/etcd", "-m", "slow")
+    all_etcd = options.pytest("etcd encrypted", 2000, "tests/etcd")
+    encrypted_etcd = replace(all_etcd, command=("env", "ETCD_ENCRYPTED=1", *all_etcd.command))
+    encrypted_chaos = replace(suites.run_all_nemeses(("--encrypted", "--seconds=900")), name="encrypted nemeses")
     e2e = options.pytest("e2e slow", 4500, "tests/e2e", f"--ignore={_ENCRYPTION_TESTS}", "-m", "slow or last")
     encryption = options.pytest("encryption", 1500, _ENCRYPTION_TESTS)
     system = options.pytest("system slow", 900, "tests/system", "-m", "slow")
@@ -33,6 +36,7 @@ def list_long_stages(options: Options) -> list[LongStage]:
         LongStage("compiled", (*local, builds.AGE, builds.S3_SERVER), [suites.compiled(suites.with_broker(all_local))]),
         LongStage("newest-python", (builds.VENV, builds.NEWEST_VENV), [suites.on_newest_python(clients)]),
         LongStage("etcd", (*local, *builds.ETCD_PROGRAMS, builds.ETCD_SUITES), [etcd]),
+        LongStage("etcd-encrypted", (*local, *builds.ETCD_PROGRAMS, builds.ETCD_SUITES), [encrypted_etcd]),
         LongStage(
             "e2e",
             (*cluster, builds.ETCDCTL, builds.WRK, builds.S3_SERVER),
@@ -53,6 +57,7 @@ def list_long_stages(options: Options) -> list[LongStage]:
         ),
         LongStage("chaos-checks", chaos, options.testbed("checks", brokers=3, hosts=4).around(chaos_checks)),
         LongStage("chaos", chaos, suites.list_chaos_stages(options, suites.run_all_nemeses(()))),
+        LongStage("chaos-encrypted", chaos, options.testbed("cipher", brokers=3, hosts=4).around(encrypted_chaos)),
         LongStage("far-kafka", (*local, builds.KAFKA), [python("far Kafka", 800, "tests.far_kafka", "--seconds=600")]),
         LongStage("models", (builds.VENV,), [python("long models", 900, "tests.models", "long")]),
         LongStage("fuzz", (), [make("fuzz", 2000, *_HALF_AN_HOUR)]),

@@ -20,6 +20,7 @@ from tests.chaos.nemesis_runner import Report
 from tests.chaos.replicas import Replica, Setting, leaders
 from tests.chaos.run import BROKERS, REPLICAS, Options
 from tests.chaos.scene import RECOVERY_SECONDS, NoEffect
+from tests.chaos.topic_codec import PLAIN, EncryptedCodec, TopicCodec
 from tests.support.log.kafka import COMPACTED, KafkaCluster
 from tests.support.waiting import DeadlinePassed, wait_until
 from tools import commands
@@ -55,6 +56,7 @@ async def run_losses(options: Options) -> Report:
         folder=folder,
         program=options.program,
         lease_seconds=options.lease_seconds,
+        codec=EncryptedCodec(folder / "keys", log_id) if options.is_encrypted else PLAIN,
     )
     replicas = [Replica(setting, number) for number in range(1, REPLICAS + 1)]
     report = Report(folder)
@@ -62,14 +64,18 @@ async def run_losses(options: Options) -> Report:
         for replica in replicas:
             stack.callback(replica.end)
             replica.start()
-        await _Run(options, topic, replicas, report).carry_out()
+        await _Run(options, topic, setting.codec, replicas, report).carry_out()
+    setting.codec.judge(report.facts, report.breaches)
     return report
 
 
 class _Run:
-    def __init__(self, options: Options, topic: str, replicas: Sequence[Replica], report: Report) -> None:
+    def __init__(
+        self, options: Options, topic: str, codec: TopicCodec, replicas: Sequence[Replica], report: Report
+    ) -> None:
         self._options = options
         self._topic = topic
+        self._codec = codec
         self._replicas = replicas
         self._report = report
         self._chance = random.Random(options.seed)
@@ -166,7 +172,7 @@ class _Run:
         """Return the changes in the topic, without the replica's decoder."""
         return [
             Change(int(entry.rev.split()[0]), entry.key.decode(), entry.value and entry.value.decode())
-            for entry in KafkaCluster(self._options.bootstrap_servers).read(self._topic)
+            for entry in self._codec.decode_entries(KafkaCluster(self._options.bootstrap_servers).read(self._topic))
             if not is_reserved(entry.key)
         ]
 

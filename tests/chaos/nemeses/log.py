@@ -14,6 +14,7 @@ from tests.chaos.final_state import Map, check_maps, leased_keys, replay
 from tests.chaos.http_client import HTTP_PORT
 from tests.chaos.replicas import OWNER, Replica
 from tests.chaos.scene import RECOVERY_SECONDS, TOPIC_CONFIG, Scene
+from tests.chaos.topic_codec import FORGED
 from tests.support.log import kafka_broker
 from tests.support.log.kafka import KafkaCluster
 from tests.support.replica.client import ReplicaClient, Reply, key_path
@@ -33,22 +34,26 @@ async def write_from_outside(scene: Scene) -> str:
 
     A leader writes foreign records again, which changes their versions. The nemesis waits for this, because later
     checks compare versions.
+
+    The program has the key of an encrypted topic. There it also writes plain records, which must have no effect.
     """
-    prefix = f"outside{scene.recorder.mark}"
+    prefix, codec = f"outside{scene.recorder.mark}", scene.watch.codec
 
     def entries(kind: str) -> list[Entry]:
         return [Entry(f"{prefix}.{kind}.{number}".encode(), kind.encode()) for number in range(20)]
 
     def abort_late() -> None:
-        producer = scene.kafka.begin_transaction(scene.topic, entries("aborted"))
+        producer = scene.kafka.begin_transaction(scene.topic, codec.encode(entries("aborted")))
         time.sleep(_OPEN_SECONDS)
         scene.kafka.end_transaction(producer, commit=False)
 
     plain, committed = entries("plain"), entries("committed")
     deletions = [Entry(entry.key, None) for entry in plain[:5]]
     scene.note("another program writes to the topic")
-    await asyncio.to_thread(scene.kafka.produce, scene.topic, [*plain, *deletions])
-    await asyncio.to_thread(scene.kafka.transact, scene.topic, committed, commit=True)
+    await asyncio.to_thread(scene.kafka.produce, scene.topic, codec.encode([*plain, *deletions]))
+    if codec.is_encrypted:
+        await asyncio.to_thread(scene.kafka.produce, scene.topic, entries(FORGED))
+    await asyncio.to_thread(scene.kafka.transact, scene.topic, codec.encode(committed), commit=True)
     scene.note(f"  its last transaction is open for {_OPEN_SECONDS:.0f} s, and then aborted")
     await asyncio.to_thread(abort_late)
     await scene.until_steady()
@@ -89,19 +94,22 @@ async def copy_log(scene: Scene) -> str:
 
 
 def _copy_and_use(scene: Scene, *, is_suspended: bool) -> str:
-    folder = scene.folder / "copy"
+    folder, codec = scene.folder / "copy", scene.watch.codec
     folder.mkdir(exist_ok=True)
     with kafka_broker.broker() as address:
         entries = scene.kafka.read(scene.topic)
         if is_suspended:
             offset, claim = scene.watch.claims[-1]
-            entries.append(encode_control_record(Resignation(term_of(Offset(offset)), claim, "")))
+            entries += codec.encode([encode_control_record(Resignation(term_of(Offset(offset)), claim, ""))])
         second = KafkaCluster(address)
         second.create_topic(scene.topic, config={**TOPIC_CONFIG, "min.insync.replicas": "1"})
         second.produce(scene.topic, entries)
         store = LedStore(f"kafka://{address}/{scene.topic}", folder, owner=OWNER)
+        for number, replica in enumerate(store.replicas):
+            replica.options |= codec.build_options(number)
+        plain = codec.decode_entries(entries)
         try:
-            outcome = f"continued with revision {_use_copy(scene, store, replay(entries), leased_keys(entries))}"
+            outcome = f"continued with revision {_use_copy(scene, store, replay(plain), leased_keys(plain))}"
         except AssertionError as error:
             scene.breaches.append(f"on a copy of the log: {error}")
             outcome = "failed"

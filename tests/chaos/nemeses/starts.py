@@ -9,6 +9,7 @@ from contextlib import asynccontextmanager
 from functools import partial
 from typing import Final
 
+from sharedlogkv_replica.core.records import Entry
 from tests.chaos.final_state import Map, check_maps
 from tests.chaos.history import operations
 from tests.chaos.replicas import Replica
@@ -95,8 +96,9 @@ async def damage_record(scene: Scene) -> str:
     """
     replica = scene.spare
     key = list(scene.clients.keys)[-8:][0]  # Clients have written it often, and not long ago.
+    (stored,) = scene.watch.codec.encode([Entry(key.encode(), None)])
     async with _proxy_to_brokers(scene, replica) as (proxy, launcher):
-        proxy.damage(key.encode(), is_lasting=True)
+        proxy.damage(stored.key, is_lasting=True)
         scene.note(f"start {replica.name}, and damage a record of the key {key} on the way")
         replica.start(launcher=launcher)
         async with _stopping_at_end(scene, replica):

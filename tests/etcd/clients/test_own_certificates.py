@@ -8,6 +8,7 @@ import pytest
 
 from sharedlogkv.client import Store, StoreError
 from tests.etcd.support import programs
+from tests.etcd.support.encryption import prepare_encryption
 from tests.support.certificates import mount_secret
 from tests.support.operator.own_certificates import (
     ETCD,
@@ -88,6 +89,7 @@ async def test_the_status_agrees_with_real_clients(tmp_path, monkeypatch):
     mount(world, tmp_path)
     replica, internal = LedStore(f"file://{tmp_path}/log", tmp_path).replicas[0], tmp_path / "store-replica"
     replica.options = {
+        **prepare_encryption(tmp_path),
         "etcd-port": ETCD_PORT,
         "access-file": internal / "access.json",
         "tls-certificate-file": tmp_path / "server/tls.crt",

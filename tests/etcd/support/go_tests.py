@@ -20,6 +20,7 @@ from typing import Final
 
 from tests.etcd.support import programs
 from tests.etcd.support.cluster import Server, chosen_server, python_with_replica
+from tests.etcd.support.encryption import IS_ENCRYPTED
 from tests.etcd.support.left_out import left_out
 from tests.etcd.support.suites import ETCD_TESTS, Suite
 from tests.support.replica.process import ENVIRONMENT
@@ -27,7 +28,7 @@ from tools.commands import run
 from tools.project import REPOSITORY
 
 WORKERS: Final = int(os.environ.get("ETCD_WORKERS") or 3)
-LOGS: Final = REPOSITORY / "build/log/etcd"
+LOGS: Final = REPOSITORY / "build/log" / ("etcd-encrypted" if IS_ENCRYPTED else "etcd")
 _PROCESS_SECONDS: Final = 240
 _ENDS_WITH_US: Final = ("setpriv", "--pdeathsig", "KILL")
 _IS_ROOT: Final = os.geteuid() == 0

@@ -18,6 +18,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from sharedlogkv_replica import program
+from tests.etcd.support.encryption import IS_ENCRYPTED, has_preamble, prepare_encryption
 from tests.etcd.support.health import wait_until_healthy
 from tests.support.certificates import issue
 
@@ -54,9 +55,10 @@ def run(arguments: Sequence[str]) -> int:
         flags["advertise-client-urls"] = ""
     if url.startswith("https:") and not flags["cert-file"]:
         flags |= _write_self_signed_certificate(Path(flags["data-dir"]))
-    threading.Thread(target=_announce, args=(url, turn), daemon=True).start()
+    threading.Thread(target=_announce, args=(url, turn, _find_log(flags)), daemon=True).start()
     variables = {"SLKV_REPLICA_ETCD_USER_MANAGEMENT": "true", **os.environ}
-    return program.run([*_client_options(url, flags), *_cluster_options(flags)], variables)
+    keys = [f"--{name}={value}" for name, value in prepare_encryption(Path(flags["data-dir"])).items()]
+    return program.run([*_client_options(url, flags), *_cluster_options(flags), *keys], variables)
 
 
 def _parse_flags(arguments: Sequence[str]) -> dict[str, str]:
@@ -116,8 +118,11 @@ def _cluster_options(flags: dict[str, str]) -> list[str]:
     return [*options, f"--peer-port={urlsplit(flags['listen-peer-urls']).port}", f"--peer-secret-file={secret}"]
 
 
-def _announce(url: str, turn: int | None) -> None:
+def _announce(url: str, turn: int | None, log: Path) -> None:
     wait_until_healthy(url)
+    if IS_ENCRYPTED and not has_preamble(log):
+        print(f"ETCD_ENCRYPTED is set, but {log} is plain", file=sys.stderr, flush=True)
+        os._exit(1)
     if turn is not None:
         os.close(turn)
     os.write(sys.stdout.fileno(), f"{READY_LINE}\n".encode())
