@@ -6,6 +6,7 @@
     python -m tests.bench run --check           and exit with 1 when a target is missed
     python -m tests.bench run --baseline REF    also measure a commit, or the checkout in a folder
     python -m tests.bench publish               copy the results to docs/performance.json; then run `make generate`
+    python -m tests.bench publish --table NAME  copy only the figures of one table, and keep the others
 
 `run` needs `SLKV_KAFKA` (a testbed's shell sets it). `prepare` needs the package registries.
 """
@@ -29,6 +30,7 @@ from tests.bench import (
     control_plane,
     cpu_per_request,
     cut_off,
+    encryption,
     etcd,
     etcd_benchmark,
     failover,
@@ -81,6 +83,7 @@ PUBLISHED: dict[str, Callable[[Site], Iterable[Figure]]] = {
     "peer-start": peer_start.measure,
     "peer-start-cpu": peer_start.measure_cpu,
     "backup": backup.measure,
+    "encryption": encryption.measure,
     "kafka-cut": cut_off.measure,
     "broker-loss": broker_loss.measure,  # last, because it leaves brokers that are not warm
 }
@@ -193,10 +196,13 @@ def _publish(options: argparse.Namespace) -> int:
     if not options.results.exists():
         raise BenchError(f"there is no {options.results}: run `make bench`")
     results = Results.read(options.results)
-    performance.RESULTS.write_text(results.format_published(PUBLISHED))
     _report_failures(results)
-    if missing := [name for name in performance.FIGURES if name not in results.figures]:
-        print(f"The tables will lack these figures: {' '.join(missing)}", file=sys.stderr)
+    if options.table:
+        performance.RESULTS.write_text(results.replace_table(performance.RESULTS.read_text(), options.table))
+    else:
+        performance.RESULTS.write_text(results.format_published(PUBLISHED))
+        if missing := [name for name in performance.FIGURES if name not in results.figures]:
+            print(f"The tables will lack these figures: {' '.join(missing)}", file=sys.stderr)
     if results.conditions["product"] != compute_product_digest(REPOSITORY):
         print("The product's files have changed since the run.", file=sys.stderr)
     return 0
@@ -251,6 +257,7 @@ def _parser() -> argparse.ArgumentParser:
     measure.set_defaults(act=_run)
     publish = actions.add_parser("publish", help="copy the results of a run to docs/performance.json")
     publish.add_argument("--results", type=Path, default=RESULTS, help=f"of a run (default: {RESULTS})")
+    publish.add_argument("--table", choices=performance.TABLES, help="replace only the figures of this table")
     publish.set_defaults(act=_publish)
     return parser
 

@@ -23,6 +23,7 @@ KEYS: Final = 100_000
 CONNECTIONS: Final = 64
 PAIRS: Final = 21
 SECONDS: Final = 2
+SIZE: Final = {"connections": CONNECTIONS, "seconds": SECONDS, "keys": KEYS}
 TARGET: Final = Target("ratio", "at most", 1.05)
 _WARM_UP_DEPTH: Final = 10
 _FILL_SECONDS: Final = 300.0
@@ -41,15 +42,15 @@ def measure(site: Site) -> Iterator[Figure]:
     with store("cpu-baseline", site.baseline) as baseline_store, store("cpu-ours", site.program) as our_store:
         baseline, ours = baseline_store.await_ready(), our_store.await_ready()
         site.say("writing until both histories are full")
-        _fill_history(ours)
-        _fill_history(baseline)
-        for method, drive in (("PUT", _put), ("GET", _get)):
+        fill_history(ours)
+        fill_history(baseline)
+        for method, drive in (("PUT", drive_puts), ("GET", drive_gets)):
             site.say(f"one pair of {method} to warm up, then {PAIRS} pairs, {SECONDS} s each")
             _, *pairs = [_measure_pair(baseline, ours, drive, number) for number in range(1 + PAIRS)]
             yield _figure(method, pairs)
 
 
-def _fill_history(replica: Replica) -> None:
+def fill_history(replica: Replica) -> None:
     """Write until the replica drops old events. A replica in service has a full history most of the time."""
 
     def write() -> int:
@@ -60,14 +61,15 @@ def _fill_history(replica: Replica) -> None:
     wait_until(lambda: write() > oldest, what="the history to be full", timeout_seconds=_FILL_SECONDS)
 
 
-def _put(replica: Replica) -> None:
-    size = {"connections": CONNECTIONS, "seconds": SECONDS, "keys": KEYS}
-    load.drive(replica.url, "put", **size, core=CLIENT_CORE, warm_up_seconds=0, token=token_of("admin"))
+def drive_puts(replica: Replica) -> None:
+    """Send the PUTs of one run."""
+    load.drive(replica.url, "put", **SIZE, core=CLIENT_CORE, warm_up_seconds=0, token=token_of("admin"))
 
 
-def _get(replica: Replica) -> None:
+def drive_gets(replica: Replica) -> None:
+    """Send the GETs of one run."""
     # wrk keeps the replica busy. With the slower client in Go, the time would include many wake-ups of the replica.
-    wrk.drive_reads(replica.port, keys=KEYS, connections=CONNECTIONS, seconds=SECONDS, core=CLIENT_CORE)
+    wrk.drive_reads(replica.port, **SIZE, core=CLIENT_CORE)
 
 
 def _measure_pair(
@@ -75,11 +77,12 @@ def _measure_pair(
 ) -> tuple[float, float]:
     """Return the processor time of a request in µs, at the baseline and at our replica."""
     order = (ours, baseline) if number % 2 else (baseline, ours)
-    measured_us = {replica: _measure_us(replica, drive) for replica in order}
+    measured_us = {replica: measure_us(replica, drive) for replica in order}
     return measured_us[baseline], measured_us[ours]
 
 
-def _measure_us(replica: Replica, drive: Callable[[Replica], None]) -> float:
+def measure_us(replica: Replica, drive: Callable[[Replica], None]) -> float:
+    """Return the replica's processor time for each request of one run, in µs."""
     requests, cpu_seconds = replica.served_requests(), replica.cpu_seconds()
     drive(replica)
     return 1e6 * (replica.cpu_seconds() - cpu_seconds) / (replica.served_requests() - requests)

@@ -54,7 +54,7 @@ class Figure:
         our_note: Text beside our figure in the table.
         peers_note: Text beside the peer's figure.
         our_runs: Our value in each run. The manual's tables are made of these.
-        peer_runs: etcd's value in each run, in the same order.
+        peer_runs: The value of etcd, or of the plain store, in each run, in the same order.
         baseline_runs: The same for the baseline.
         details: Further data for machines: percentiles, processor time, each pair.
     """

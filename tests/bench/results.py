@@ -7,8 +7,9 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any, Self
 
+from tests.bench.errors import BenchError
 from tests.bench.figures import Figure
-from tools.generate.performance import FIGURES
+from tools.generate.performance import FIGURES, TABLES
 
 
 @dataclass(slots=True)
@@ -56,9 +57,27 @@ class Results:
     def format_published(self, measurements: Iterable[str]) -> str:
         """Return the file from which the tables are generated, with one line for each figure that they show."""
         head = {"conditions": self.conditions, "failed": [name for name in measurements if name in self.failed]}
-        lines = [f' "{key}": {_dump(value)},' for key, value in head.items()]
-        rows = [f'  "{name}": {_dump(_select(self.figures[name]))}' for name in FIGURES if name in self.figures]
-        return "\n".join(["{", *lines, ' "figures": {', ",\n".join(rows), " }", "}", ""])
+        return _format(head, self.figures)
+
+    def replace_table(self, published: str, table: str) -> str:
+        """Return a published file in which one table has these results and their conditions.
+
+        Raises:
+            BenchError: These results lack a figure of the table.
+        """
+        names = [row.figure for row in TABLES[table]]
+        if missing := [name for name in names if name not in self.figures]:
+            raise BenchError(f"the table {table} needs figures that the run lacks: {' '.join(missing)}")
+        head = json.loads(published)
+        figures = head.pop("figures") | {name: self.figures[name] for name in names}
+        head.setdefault("table_conditions", {})[table] = self.conditions
+        return _format(head, figures)
+
+
+def _format(head: Mapping[str, Any], figures: Mapping[str, Any]) -> str:
+    lines = [f' "{key}": {_dump(value)},' for key, value in head.items()]
+    rows = [f'  "{name}": {_dump(_select(figures[name]))}' for name in FIGURES if name in figures]
+    return "\n".join(["{", *lines, ' "figures": {', ",\n".join(rows), " }", "}", ""])
 
 
 def _select(figure: Mapping[str, Any]) -> dict[str, Any]:

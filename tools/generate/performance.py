@@ -101,6 +101,14 @@ SECTIONS: Final[Mapping[str, Sequence[Row]]] = {
     "backups": (Row("backup", "`slkv backup` to a file"), Row("restore", "`slkv restore` into an empty store")),
 }
 _ROWS: Final = {row.figure: row for rows in SECTIONS.values() for row in rows}
+_ENCRYPTION: Final = (
+    Row("encrypted-http-put", "CPU time of a PUT"),
+    Row("encrypted-etcd-put", "CPU time of a put over etcd's API"),
+    Row("encrypted-http-get", "CPU time of a GET"),
+    Row("encrypted-start", "start with a million keys alone"),
+)
+"""The peer of these figures is a plain store, so they do not count as comparisons with etcd."""
+TABLES: Final = {**SECTIONS, "encryption": _ENCRYPTION}
 FLOORS: Final = {
     "1 broker, 1 server": ("append-1", "put-1-1-p50"),
     "3 brokers, 3 servers": ("append-3", "put-3-1-p50"),
@@ -108,7 +116,8 @@ FLOORS: Final = {
 }
 """The figures of the bare append and of the put, by the label of their row."""
 _FAR_APPEND: Final = "zones-append-far"
-FIGURES: Final = tuple(dict.fromkeys([*_ROWS, *(name for names in FLOORS.values() for name in names), _FAR_APPEND]))
+_SHOWN: Final = [row.figure for rows in TABLES.values() for row in rows]
+FIGURES: Final = tuple(dict.fromkeys([*_SHOWN, *(name for names in FLOORS.values() for name in names), _FAR_APPEND]))
 HEADLINE: Final = (
     *("put-3-1000", "put-3-1", "range-3-1000"),
     *("failover-crash", "failover-freeze", "broker-loss"),
@@ -135,12 +144,22 @@ def format_section(name: str, results: Document) -> str:
             label,
             _format_side(figure, "our"),
             _format_side(figure, "peer"),
-            _format_ratio(figure),
+            _format_ratio(figure, _format_small),
             find_better_side(figure),
         )
         for label, figure in found
     ]
     return format_table(("", _OURS, _ETCD, "Ratio", "Better"), rows)
+
+
+def format_encryption(results: Document) -> str:
+    """Return the table of an encrypted store against a plain one."""
+    found = [(row.label, results["figures"][row.figure]) for row in _ENCRYPTION if row.figure in results["figures"]]
+    rows = [
+        (label, _format_median(figure, "our"), _format_median(figure, "peer"), _format_ratio(figure, "{:.2f}".format))
+        for label, figure in found
+    ]
+    return format_table(("", "Encrypted", "Plain", "Ratio"), rows) if rows else "Not measured."
 
 
 def format_floor(results: Document) -> str:
@@ -185,6 +204,9 @@ def format_conditions(results: Document) -> str:
     text = "All figures are from {date}, on a machine with {machine}. The programs were {versions}, and the compiled "
     text += "replica. The product's code had the digest `{product}`."
     text = text.format(**results["conditions"])
+    for table, conditions in results.get("table_conditions", {}).items():
+        if other := [f"{name} `{value}`" for name, value in conditions.items() if value != results["conditions"][name]]:
+            text += f" The table on {table} has its own run: {', '.join(other)}."
     if results["failed"]:
         text += f" These measurements failed, so some of their rows are missing: {', '.join(results['failed'])}."
     return _wrap(text)
@@ -206,12 +228,12 @@ def _format_median(figure: Document, side: str) -> str:
     return number + unit if unit.startswith("/") else f"{number} {unit}".strip()
 
 
-def _format_ratio(figure: Document) -> str:
-    """Return the median and the range of our value divided by etcd's; nothing if a value is not positive."""
+def _format_ratio(figure: Document, format_number: Callable[[float], str]) -> str:
+    """Return the median and the range of our value divided by the peer's; nothing if a value is not positive."""
     if min(*figure["our_runs"], *figure["peer_runs"]) <= 0:
         return ""
     ratios = [our / peer for our, peer in zip(figure["our_runs"], figure["peer_runs"], strict=True)]
-    median, least, most = (_format_small(select(ratios)) for select in (statistics.median, min, max))
+    median, least, most = (format_number(select(ratios)) for select in (statistics.median, min, max))
     return median if least == most else f"{median} ({least} to {most})"
 
 
@@ -225,6 +247,7 @@ def _fill(format_block: Callable[[Document], str]) -> str:
 
 BLOCKS: Final[Mapping[str, Callable[[], str]]] = {
     "headline": functools.partial(_fill, format_headline),
+    "encryption": functools.partial(_fill, format_encryption),
     "floor": functools.partial(_fill, format_floor),
     "conditions": functools.partial(_fill, format_conditions),
     **{name: functools.partial(_fill, functools.partial(format_section, name)) for name in SECTIONS},

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from tests.bench.errors import BenchError
 from tests.bench.figures import compare_sides, summarize_runs
 from tests.bench.results import Results
 from tools.generate import performance
@@ -84,6 +85,19 @@ def test_the_floor_stands_beside_both_puts_and_is_no_further_comparison(tmp_path
     assert "1 of the [1 comparisons]" in performance.format_headline(results)
 
 
+def test_one_table_is_published_beside_an_earlier_run_only_if_it_is_complete(tmp_path):
+    earlier = publish(tmp_path, compare("put-3-1", "/s", (1, 2)))
+    later = Results(CONDITIONS | {"product": "def"})
+    with pytest.raises(BenchError, match="encrypted-start"):
+        later.replace_table(json.dumps(earlier), "encryption")
+    names = ["put-3-1", *(row.figure for row in performance.TABLES["encryption"])]
+    later.measure("all", lambda: [compare(name, "s", (100, 114)) for name in names], tmp_path / "later")
+    both = json.loads(later.replace_table(json.dumps(earlier), "encryption"))
+    assert performance.format_encryption(both).endswith("| 114 s | 100 s | 1.14 |")
+    assert performance.format_headline(both) == performance.format_headline(earlier)
+    assert performance.format_conditions(both).split("`")[1::2] == ["abc", "def"]
+
+
 @pytest.mark.parametrize("page", PAGES_WITH_FIGURES)
 def test_the_tables_show_the_published_results(page):
     text = (REPOSITORY / page).read_text()
@@ -92,4 +106,4 @@ def test_the_tables_show_the_published_results(page):
 
 def test_the_page_has_every_table():
     text = (REPOSITORY / "docs/performance.md").read_text()
-    assert [name for name in performance.SECTIONS if f"<!-- generated: {name} -->" not in text] == []
+    assert [name for name in performance.TABLES if f"<!-- generated: {name} -->" not in text] == []
