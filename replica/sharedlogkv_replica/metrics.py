@@ -54,7 +54,7 @@ gauge keys: Keys in the map.
 gauge data_bytes: Size of the keys and values in the map, without the map's own overhead.
 gauge size_bytes: Size of the store as its limit counts it: keys, values, 300 bytes a key, and 600 bytes a lease.
 gauge max_bytes: Size limit of the store.
-gauge quota_used_bytes{prefix}: Size of the keys that a quota covers, with 300 bytes a key.
+gauge quota_used_bytes{prefix}: Size of a quota's keys and leases, with 300 bytes a key.
 gauge quota_limit_bytes{prefix}: Size that a quota allows.
 counter quota_refusals{prefix}: Writes that this replica has refused because the quota had no room.
 gauge leases: Leases of clients that have not ended.
@@ -145,6 +145,7 @@ counter log_write_outages: Times that writing to the log began to fail.
 counter log_read_batches: Batches read from the log.
 counter log_read_records: Records read from the log.
 counter log_forged_records: Records of an encrypted topic left out because they are not authentic.
+counter log_forged_replacements: Forged records that may replace a real one at the next compaction.
 counter log_undecodable_records: Records skipped because they could not be decoded.
 counter log_deleted_unread_offsets: Offsets skipped because their records were deleted before the replica read them.
 counter log_quota_throttled_reads: Fetches after which Kafka has demanded a pause, because a quota was exceeded.

@@ -38,27 +38,38 @@ VALUES = {
 
 
 @contextmanager
-def serving(log, mode, program=None, *, options=()):
-    """Yield a client of one replica on the log, as soon as it takes writes. The default is today's replica."""
+def started(log, mode, program=None, *, options=()):
+    """Start one replica on the log. Yield its host, and a function that returns its `/status`."""
     # The log lines of the releases differ, so they can't tell the ports. The replica gets an address of its own.
     host = "127." + ".".join(str(1 + secrets.randbelow(254)) for _ in range(3))
     common = ("--log", log, "--host", host, "--write-mode", mode, "--lease-seconds", "1", "--name", "replica")
     command = ["setpriv", "--pdeathsig", "KILL", *(program or replica_program()), *common, *options]
 
-    def takes_writes():
+    def read_status():
         if process.poll() is not None:
             raise SystemError(f"the replica has ended with status {process.returncode}")
         with ReplicaClient(host, ADMIN_PORT, ADMIN) as admin:
-            status = admin.request("GET", "/status").json()
-        return status["ready"] and (mode != "Leader" or status["leader"]["leaseHolds"])
+            return admin.request("GET", "/status").json()
 
     with subprocess.Popen(command, env=ENVIRONMENT) as process:
         try:
-            wait_until(takes_writes, what="a replica that takes writes", timeout_seconds=60)
-            with ReplicaClient(host, HTTP_PORT) as client:
-                yield client
+            yield host, read_status
         finally:
             process.kill()
+
+
+@contextmanager
+def serving(log, mode, program=None, *, options=()):
+    """Yield a client of one replica on the log, as soon as it takes writes. The default is today's replica."""
+
+    def takes_writes():
+        status = read_status()
+        return status["ready"] and (mode != "Leader" or status["leader"]["leaseHolds"])
+
+    with started(log, mode, program, options=options) as (host, read_status):
+        wait_until(takes_writes, what="a replica that takes writes", timeout_seconds=60)
+        with ReplicaClient(host, HTTP_PORT) as client:
+            yield client
 
 
 def write_store(release, log, mode):

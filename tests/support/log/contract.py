@@ -12,6 +12,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from sharedlogkv_replica.core.keys import is_reserved
 from sharedlogkv_replica.core.reads.token import Token, parse_token
 from sharedlogkv_replica.core.records import BARRIER, START, Entry, LogRecord, Offset, Origin, Position, Revision
 from sharedlogkv_replica.errors import (
@@ -23,6 +24,7 @@ from sharedlogkv_replica.errors import (
     RecordTooLarge,
 )
 from sharedlogkv_replica.log.base import batch_bound_bytes
+from tests.support.log.encrypted import PREAMBLE_RECORDS
 from tests.support.log.site import (
     DEADLINE_SECONDS,
     LogSite,
@@ -35,7 +37,7 @@ from tests.support.log.site import (
     read_to,
 )
 
-KEYS = st.binary(min_size=1, max_size=40)
+KEYS = st.binary(min_size=1, max_size=40).filter(lambda key: not is_reserved(key))
 ENTRIES = st.lists(st.builds(Entry, KEYS, st.none() | st.binary(max_size=100)), min_size=1, max_size=20)
 OPERATIONS = st.lists(
     st.tuples(st.sampled_from(["first", "second", "produce", "commit", "abort"]), ENTRIES), max_size=8
@@ -46,9 +48,9 @@ class LogContract:
     """The tests. `site` is a fixture of the subclass."""
 
     @pytest.mark.asyncio
-    async def test_a_new_log_ends_where_it_begins(self, site: LogSite) -> None:
+    async def test_a_new_log_has_at_most_a_preamble(self, site: LogSite) -> None:
         log = await opened(site)
-        assert await log.end() == 0
+        assert await log.end() == (0 if log.keyring is None else PREAMBLE_RECORDS)
 
     @pytest.mark.asyncio
     async def test_open_and_identify_return_the_same_id(self, site: LogSite) -> None:
@@ -70,19 +72,20 @@ class LogContract:
     @pytest.mark.asyncio
     async def test_a_scan_beside_a_read_has_all_records_with_their_times(self, site: LogSite) -> None:
         log, times_ms = await opened(site), [time.time_ns() // 1_000_000]
+        start = await log.end()
         for entries in (numbered(3), numbered(2)):
             await append(log, *entries)
             times_ms.append(time.time_ns() // 1_000_000)
         scanned: list[tuple[LogRecord, Origin]] = []
-        async with aclosing(log.read(START)) as reading, aclosing(log.scan()) as scanning:
+        async with aclosing(log.read(START)) as reading, aclosing(log.scan(start)) as scanning:
             await anext(reading)
             while len(scanned) < 5:
                 batch = await asyncio.wait_for(anext(scanning), DEADLINE_SECONDS)
                 scanned += zip(batch.records, batch.origins, strict=True)
-        assert [record for record, _ in scanned] == await read_to(log, Position(5))
+        assert [record for record, _ in scanned] == await read_to(log, Position(start + 5))
         assert all(times_ms[0] <= origin.logged_ms <= times_ms[1] for _, origin in scanned[:3])
         assert all(times_ms[1] <= origin.logged_ms <= times_ms[2] for _, origin in scanned[3:])
-        async with aclosing(log.scan(Position(4))) as scanning:
+        async with aclosing(log.scan(Position(start + 4))) as scanning:
             batch = await asyncio.wait_for(anext(scanning), DEADLINE_SECONDS)
         assert list(zip(batch.records, batch.origins, strict=True)) == scanned[4:]
 
@@ -90,8 +93,8 @@ class LogContract:
     async def test_each_record_is_read_with_its_user_and_time(self, site: LogSite) -> None:
         log, restored = await opened(site), Entry(b"d", b"", b"3", b"ada", 1234)
         await append(log, Entry(b"a", b"", b"1", b"ada"), Entry(b"b", None, None, "zoë".encode()), Entry(b"c", b""))
-        await append(log, restored)
-        origins = await read_origins(log, Position(1), Position(4))
+        last = await append(log, restored)
+        origins = await read_origins(log, Position(last - 2), Position(last + 1))
         assert [origin.user for origin in origins] == ["zoë", "", "ada"]
         assert [origin.time_ms for origin in origins] == [origins[0].logged_ms, origins[0].logged_ms, 1234]
         assert origins[2].logged_ms >= origins[0].logged_ms > 1234
@@ -138,10 +141,10 @@ class LogContract:
 
     @pytest.mark.asyncio
     async def test_a_batch_whose_size_bound_equals_the_limit_is_accepted(self, site: LogSite) -> None:
-        await site.recreate(batch_limit_bytes=20_000)
+        await site.recreate(batch_limit_bytes=40_000)
         log = site.handle()
-        limit_bytes = (await log.open()).batch_limit_bytes
-        entries = numbered(200)
+        description, entries = await log.open(), numbered(200)
+        limit_bytes = description.batch_limit_bytes - (len(entries) + 1) * description.record_growth_bytes
         entries.append(Entry(b"filler", bytes(limit_bytes - batch_bound_bytes([*entries, Entry(b"filler", b"")]))))
         assert batch_bound_bytes(entries) == limit_bytes
         await append(log, *entries)
@@ -185,9 +188,9 @@ class LogContract:
     @pytest.mark.asyncio
     async def test_a_waiting_reader_receives_new_records(self, site: LogSite) -> None:
         log, other = await opened(site), await opened(site)
-        await append(other, Entry(b"first", b"1"))
+        first = await append(other, Entry(b"first", b"1"))
         seen: list[LogRecord] = []
-        async with asyncio.timeout(DEADLINE_SECONDS), aclosing(log.read(START)) as reading:
+        async with asyncio.timeout(DEADLINE_SECONDS), aclosing(log.read(Position(first))) as reading:
             async for batch in reading:
                 seen += batch.records
                 if batch.records:
@@ -321,7 +324,8 @@ class LogContract:
                 await append(log, *numbered(1))
             with pytest.raises(LogReplaced):
                 await log.open()
-        assert await (await opened(site)).end() == (1 if first.type is OutcomeUnknown else 0)
+        new = await opened(site)
+        assert len(await read_to(new, await new.end())) == (1 if first.type is OutcomeUnknown else 0)
 
     @pytest.mark.asyncio
     async def test_reading_above_the_end_raises_truncation(self, site: LogSite) -> None:
@@ -418,13 +422,14 @@ class LogContract:
 
     @pytest.mark.asyncio
     async def test_appends_and_reads_are_counted(self, site: LogSite) -> None:
+        start = await (await opened(site)).end()
         log = await opened(site)
         await append(log, *numbered(3))
         await append(log, *numbered(2))
         counters = log.counters
         assert (counters.appends, sum(counters.failed_appends.values())) == (2, 0)
         assert counters.appended_bytes > 0
-        await read_to(log, await log.end())
+        await read_to(log, await log.end(), start=start)
         assert counters.read_records == 5
 
 
@@ -437,12 +442,12 @@ class TransactionContract:
         self, site: TransactionSite, commit: bool
     ) -> None:
         log = await opened(site)
-        await append(log, Entry(b"before", b"1"))
+        inside_at = Position(await append(log, Entry(b"before", b"1")) + 1)
         await site.begin_transaction([Entry(b"inside", b"2")])
         after = await append(log, Entry(b"after", b"3"))
-        assert (await log.stable_end(), await log.end()) == (1, after + 1)
+        assert (await log.stable_end(), await log.end()) == (inside_at, after + 1)
         reading = asyncio.create_task(read_to(log, Position(after + 1)))
-        assert [key for _, key, _, _ in await read_to(await opened(site), Position(1))] == [b"before"]
+        assert [key for _, key, _, _ in await read_to(await opened(site), inside_at)] == [b"before"]
         assert not reading.done()
         await site.end_transaction(commit=commit)
         inside = [b"inside"] if commit else []

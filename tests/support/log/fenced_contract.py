@@ -136,7 +136,7 @@ class FencedContract:
         log = await opened(site)
         with pytest.raises(Fenced):
             await write(log.fenced_writer(), Entry(b"a", b"1"))
-        assert await log.end() == 0
+        assert await read_to(log, await log.end()) == []
 
     @pytest.mark.asyncio
     async def test_a_claim_fences_the_previous_writer_permanently(self, site: LogSite) -> None:
@@ -348,7 +348,8 @@ class FencedContract:
         await site.produce(numbered(10))
         with pytest.raises(LogUnavailable, match=r"opened .*again"):
             await claim(producer)
-        assert await (await opened(site)).end() == 10
+        new = await opened(site)
+        assert len(await read_to(new, await new.end())) == 10
 
     @pytest.mark.asyncio
     async def test_a_deleted_log_is_refused(self, site: LogSite) -> None:
@@ -389,6 +390,7 @@ class FencedContract:
 
     @pytest.mark.asyncio
     async def test_claims_and_batches_are_counted_with_their_outcomes(self, site: LogSite) -> None:
+        await opened(site)  # the first handle may append a preamble
         log = await opened(site)
         producer, other = log.fenced_writer(), log.fenced_writer()
         await claim(producer)

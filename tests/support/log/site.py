@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from contextlib import aclosing
 from typing import Final, Protocol
 
+from sharedlogkv_replica.core.keys import PREAMBLE_PREFIX
 from sharedlogkv_replica.core.records import START, Batch, Entry, LogRecord, Offset, Origin, Position
 from sharedlogkv_replica.log.base import SharedLog
 
@@ -60,8 +61,12 @@ async def opened(site: LogSite) -> SharedLog:
 
 
 async def read_to(log: SharedLog, end: Position, *, start: Position = START) -> list[LogRecord]:
-    """Return all records from `start` until the position has reached `end`. Check that they come in order."""
-    return [record for batch in await batches_to(log, end, start=start) for record in batch.records]
+    """Return all records from `start` until the position has reached `end`. Check that they come in order.
+
+    The preamble of an encrypted log is left out.
+    """
+    batches = await batches_to(log, end, start=start)
+    return [record for batch in batches for record in batch.records if record[1] != PREAMBLE_PREFIX]
 
 
 async def read_origins(log: SharedLog, start: Position, end: Position) -> list[Origin]:

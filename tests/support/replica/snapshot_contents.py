@@ -89,7 +89,7 @@ DECISIONS = {
         {SETTING: "reserve", PROCESS: "refusals", PLACED: "lease_count inner_lease_bytes"},
     ),
     RevisionTracker: Decision(
-        "revision leader_offset has_batch", {"_own_end _preamble_records": "matter only before the first batch"}
+        "revision leader_offset has_batch", {"matters only before the first batch": "_own_end _preamble_records"}
     ),
     Accounts: Decision(
         "users roles is_enabled revision size_bytes record_bytes state_offset copy_parts _is_doubt_logged _skips "

@@ -68,6 +68,7 @@ def test_every_field_of_the_status_is_described():
     status = build_status(build_replica(MemoryLog(MemoryBroker())))
     described = set(list_terms(build_status.__module__, "Fields"))
     fields = {"quotas", "quotaCount"}  # only in a store with quotas
+    fields |= {"encryption"}  # only in an encrypted store
     fields |= {"leader.zone", "leader.brokerZone", "leader.placement", "leader.handoverCause"}  # only with a zone
     for name, value in status.items():
         fields |= (

@@ -19,7 +19,7 @@ a record under an unknown key is a forgery. Reading never removes a record, beca
 | announcement of a key that is not loaded | `EncryptionKeyMissing` | |
 | plain barrier | a barrier | |
 | part of a preamble | a deletion of `PREAMBLE_PREFIX`, which has no effect | |
-| any other below `\0Slkv/e/` | a barrier | `forged_records`, and `undecodable_records` as it may replace a real one |
+| any other below `\0Slkv/e/` | a barrier | `forged_records` and `forged_replacements` |
 | any other | a barrier | `forged_records` |
 """
 
@@ -32,7 +32,7 @@ from typing import Final, TypeAlias, final
 import msgspec
 from cryptography.exceptions import InvalidTag
 
-from sharedlogkv.kafka.topic_keys import derive
+from sharedlogkv.inputs.topic_keys import derive
 from sharedlogkv_replica.core.keys import ENCRYPTED_PREFIX, PREAMBLE_PREFIX
 from sharedlogkv_replica.core.records import BARRIER_KEY, Batch, Entry, LogRecord, OriginList
 from sharedlogkv_replica.log.counters import LogCounters
@@ -151,7 +151,10 @@ class Decrypter:
 
     def note_announcement(self, value: bytes | None) -> None:
         """Note the value of a record below `ANNOUNCEMENT_PREFIX`. Raises `EncryptionKeyMissing`."""
-        key = msgspec.json.decode(value or b"", type=KeyLabel)
+        try:
+            key = msgspec.json.decode(value or b"", type=KeyLabel)
+        except (msgspec.DecodeError, UnicodeDecodeError):  # like every own record of an unknown form, it has no effect
+            return
         self.announced_ids.add(key.id)
         self._keyring.require(key)
 
@@ -186,7 +189,7 @@ def _replace_unauthentic(record: LogRecord, counters: LogCounters) -> LogRecord:
         return offset, PREAMBLE_PREFIX, None, None
     if key != BARRIER_KEY:
         counters.forged_records += 1
-        counters.undecodable_records += key is not None and key.startswith(ENCRYPTED_PREFIX)
+        counters.forged_replacements += key is not None and key.startswith(ENCRYPTED_PREFIX)
     return offset, BARRIER_KEY, b"", None
 
 

@@ -6,6 +6,7 @@
 import asyncio
 import math
 from collections.abc import Awaitable, Callable
+from copy import copy
 
 from sharedlogkv_replica.aio import idle
 from sharedlogkv_replica.core.control_records import BATCH_HEADER_KEY, DELETIONS_KEY, URL_KEY_PREFIX
@@ -46,9 +47,9 @@ class RecordGate:
         self._state = state
         self._is_read_only = is_read_only
         self._check_beginning = check_beginning
-        self._skipped_at_start = 0  # the log's count of skipped records when the current run began
-        self._forged_at_start = 0  # the same for forged records
-        self._deleted_at_start = 0  # the same for offsets that were deleted before they were read
+        self._at_start = copy(log.counters)  # when the current run began
+        self._deleted_at_start = 0  # the count of offsets that were deleted before they were read, at that time
+        self._may_lack_replaced = False  # True if the replay has passed a gap and a forged replacement
         self._keeps_last_copy = False  # True once this run has decided to keep a map that may lack deletions
         self.required_end = START
         self.has_had_map = False
@@ -59,21 +60,26 @@ class RecordGate:
 
     @property
     def skip_problem(self) -> str:
-        """The number of damaged records that this run has skipped, and the remedy; empty if there are none."""
-        skipped = self._log.counters.undecodable_records - self._skipped_at_start
-        if not skipped:
-            return ""
-        if self.forgery_problem:
+        """The records that this run has found damaged or replaced, and the remedy; empty if there are none."""
+        if skipped := self._log.counters.undecodable_records - self._at_start.undecodable_records:
             return (
-                f"{skipped} records are damaged or forged, and compaction will remove the real records of their keys; "
+                f"{skipped} damaged records were skipped, so keys may be outdated; repair the broker, restart the pod"
+            )
+        if self._replacements:
+            return (
+                f"{self._replacements} forged records may have the names of real ones, which compaction then removes; "
                 f"restart no replica, and {RESCUE_ADVICE}"
             )
-        return f"{skipped} damaged records were skipped, so keys may be outdated; repair the broker, restart the pod"
+        return ""
+
+    @property
+    def _replacements(self) -> int:
+        return self._log.counters.forged_replacements - self._at_start.forged_replacements
 
     @property
     def forgery_problem(self) -> str:
         """The number of forged records that this run has left out, and the remedy; empty if there are none."""
-        forged = self._log.counters.forged_records - self._forged_at_start
+        forged = self._log.counters.forged_records - self._at_start.forged_records
         if not forged:
             return ""
         return (
@@ -102,8 +108,7 @@ class RecordGate:
         self._state.recorder.history.deletions.set_log(
             compaction_lag_seconds=description.compaction_lag_seconds, tombstone_seconds=description.tombstone_seconds
         )
-        self._skipped_at_start = self._log.counters.undecodable_records
-        self._forged_at_start = self._log.counters.forged_records
+        self._at_start, self._may_lack_replaced = copy(self._log.counters), False
         self._deleted_at_start = self._log.counters.deleted_unread_offsets
 
     def end_run(self) -> None:
@@ -122,13 +127,15 @@ class RecordGate:
             _require_plain(batch)
         now = read_moment()
         counters = self._log.counters
-        is_damaged = counters.undecodable_records > self._skipped_at_start
+        is_damaged = counters.undecodable_records > self._at_start.undecodable_records or self._may_lack_replaced
         if batch.position <= self._state.position and not self._state.has_skipped_records:
             self._deleted_at_start = counters.deleted_unread_offsets  # the leader's map has these records already
         self._state.evidence.has_skipped_records = (
             is_damaged or counters.deleted_unread_offsets > self._deleted_at_start
         )
         self._state.completeness.add(batch, now, is_damaged=self._state.has_skipped_records)
+        if not self.has_had_map and self._replacements and self._state.completeness.gapless_from > START:
+            self._may_lack_replaced = self._state.evidence.has_skipped_records = True
         if batch.records:
             self.record_read_at = now.monotonic
             if not all(_is_periodic(key, value) for _, key, value, _ in batch.records):

@@ -1,0 +1,158 @@
+"""An encrypted log finds its keys: in the options, in the folder and at the log's beginning."""
+
+import asyncio
+import base64
+
+import pytest
+
+from sharedlogkv.inputs.topic_keys import parse_key
+from sharedlogkv_replica.config import parse_config
+from sharedlogkv_replica.core.records import BARRIER, Entry
+from sharedlogkv_replica.errors import ConfigError, EncryptionKeyMissing, LogRefused, LogUnavailable, TopicNotEncrypted
+from sharedlogkv_replica.log.encrypted.log import EncryptedLog
+from sharedlogkv_replica.log.encrypted.preamble import GUARDS
+from sharedlogkv_replica.log.keyring import Keyring
+from tests.support.log.encrypted import PREAMBLE_RECORDS, build_key, write_keys
+from tests.support.log.memory import FaultyLog, MemoryBroker
+from tests.support.log.site import append, read_to
+
+KEY_TEXT = base64.b64encode(build_key("first")).decode()
+
+
+@pytest.fixture
+def broker():
+    return MemoryBroker()
+
+
+@pytest.fixture
+def open_with(broker, tmp_path):
+    """A function that opens the log with some keys. The last one is for new records."""
+
+    async def open_with(*names, inner=FaultyLog, writes=True):
+        keyring = Keyring(write_keys(tmp_path / "-".join(names), *names), names[-1])
+        log = EncryptedLog(inner(broker), keyring, writes=writes)
+        await log.open()
+        return log
+
+    return open_with
+
+
+async def read_values(log):
+    return [value for _, key, value, _ in await read_to(log, await log.end()) if key == b"key"]
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        f" {KEY_TEXT}\r\n".encode("utf-8-sig"),
+        f"{KEY_TEXT}\r\n".encode("utf-16"),
+        base64.urlsafe_b64encode(build_key("first")).rstrip(b"="),
+    ],
+)
+def test_a_key_is_read_as_editors_and_shells_save_it(content):
+    assert parse_key(content) == build_key("first")
+
+
+@pytest.mark.parametrize("content", [b"", b"hunter2", build_key("first"), build_key("first").hex().encode()])
+def test_a_file_without_a_key_is_named_with_the_remedy(content, tmp_path):
+    (tmp_path / "2027").write_bytes(content)
+    keyring = Keyring(tmp_path, "2027")
+    keyring.load()
+    with pytest.raises(EncryptionKeyMissing, match=r"2027 is no key.*openssl rand -base64 32"):
+        keyring.require_current()
+
+
+@pytest.mark.parametrize(
+    "option", ["--encryption-key=2027", "--encryption-keys-dir=keys", f"--encryption-key={KEY_TEXT}"]
+)
+def test_incomplete_options_are_refused_without_showing_a_key(option):
+    with pytest.raises(ConfigError, match="--encryption-keys-dir") as raised:
+        parse_config(["--log=memory:", option], {})
+    assert KEY_TEXT not in str(raised.value)
+
+
+@pytest.mark.asyncio
+async def test_replicas_that_encrypt_an_empty_log_at_once_agree_on_the_names_also_after_compaction(broker, open_with):
+    together = asyncio.Barrier(3)
+
+    class Racing(FaultyLog):
+        async def append(self, entries, **options):
+            if broker.end == 0:
+                await together.wait()
+            return await super().append(entries, **options)
+
+    logs = await asyncio.gather(*(open_with(*names, inner=Racing) for names in ("ab", "ba", "ba")))
+    assert broker.end == 3 * PREAMBLE_RECORDS
+    broker.compact()
+    logs.append(await open_with("a", "b"))
+    for number, log in enumerate(logs):
+        await append(log, Entry(b"key", b"%d" % number))
+    broker.compact()
+    assert (await read_values(logs[0]), logs[0].counters.forged_records) == ([b"3"], 0)
+
+
+@pytest.mark.asyncio
+async def test_a_plain_log_is_refused_and_takes_nothing(broker, tmp_path):
+    broker.append([BARRIER, Entry(b"key", b"plain")])
+    log = EncryptedLog(FaultyLog(broker), Keyring(write_keys(tmp_path, "a"), "a"))
+    with pytest.raises(TopicNotEncrypted, match="kubectl slkv rescue"):
+        await log.open()
+    with pytest.raises(LogUnavailable):
+        await append(log, BARRIER)
+    assert broker.end == 2
+
+
+@pytest.mark.asyncio
+async def test_a_read_only_replica_waits_for_a_writer(broker, open_with):
+    with pytest.raises(LogRefused, match="empty"):
+        await open_with("a", writes=False)
+    assert broker.end == 0
+    await append(await open_with("a"), Entry(b"key", b"1"))
+    assert await read_values(await open_with("a", writes=False)) == [b"1"]
+
+
+@pytest.mark.asyncio
+async def test_a_later_format_is_refused(broker, open_with):
+    broker.append([Entry(b"\0Slkv/encryption/0", b'{"format":2}')])
+    with pytest.raises(LogRefused, match="format 2"):
+        await open_with("a")
+
+
+@pytest.mark.asyncio
+async def test_a_log_without_its_beginning_keeps_its_names_and_gets_its_guards_again(broker, open_with):
+    await open_with("a")
+    broker.delete_before(await append(await open_with("a", "b"), Entry(b"key", b"1")))
+    for name in "ab":
+        with pytest.raises(EncryptionKeyMissing):
+            await open_with(name)
+    log = await open_with("a", "b")
+    await append(log, Entry(b"key", b"2"))
+    broker.compact()
+    assert await read_values(log) == [b"2"]
+    assert set(GUARDS) <= {Entry(key, value) for _, key, value, _ in broker.fetch(0).records}
+
+
+@pytest.mark.asyncio
+async def test_a_key_is_announced_once_and_again_after_the_log_has_lost_the_announcement(broker, open_with):
+    await open_with("a")
+    log = await open_with("a", "b")
+    for _ in range(2):
+        offsets = [await append(log, Entry(b"key", b"1")) - PREAMBLE_RECORDS for _ in range(2)]
+        assert offsets == [1, 2]
+        with pytest.raises(EncryptionKeyMissing, match="'b'"):
+            await read_values(await open_with("a"))
+        broker.lose_from(PREAMBLE_RECORDS)
+        await log.open()
+
+
+@pytest.mark.asyncio
+async def test_a_copy_of_the_whole_log_opens_but_a_record_of_another_log_is_a_forgery(broker, open_with):
+    await append(await open_with("a"), Entry(b"key", b"1"))
+    copied = [Entry(*record[1:]) for record in broker.fetch(0).records]
+    broker.recreate()
+    broker.append(copied)
+    assert await read_values(await open_with("a")) == [b"1"]
+    broker.recreate()
+    log = await open_with("a")
+    broker.append(copied)
+    assert (await read_values(log), log.counters.forged_records) == ([], 1)
