@@ -114,11 +114,12 @@ class Keyring:
         return self._describe_unloaded()
 
     def describe(self) -> dict[str, object]:
-        """Return the `encryption` object of the `/status` document."""
+        """Return the `encryption` object of the `/status` document. Needed keys after the first one are sorted."""
+        needed = [self.loaded.get(key.id, key) for key in self._needed.values()]
         return {
             "key": None if self._current is None else self._current._asdict(),
             "loadedKeys": [key._asdict() for key in self.loaded.values()],
-            "neededKeys": [self.loaded.get(key.id, key)._asdict() for key in self._needed.values()],
+            "neededKeys": [key._asdict() for key in needed[:1] + sorted(needed[1:])],
         }
 
     def _list_removed(self) -> list[KeyLabel]:

@@ -9,7 +9,8 @@
 | an encrypted one, because the beginning is lost | infers the naming; the next batch repeats the preamble's guards |
 | a plain one | raises `TopicNotEncrypted` |
 
-A replica announces its key in front of its first batch. So a replica that never becomes Ready writes nothing.
+A replica announces its key in front of its first batch. So a replica that never becomes Ready writes nothing. It
+also announces each key whose records it has read without an announcement, which the log has then lost.
 """
 
 import asyncio
@@ -50,7 +51,7 @@ from sharedlogkv_replica.log.encrypted.record_cipher import (
     infer_naming,
 )
 from sharedlogkv_replica.log.fenced_writer import AppendBatch, Appended, FencedWriter
-from sharedlogkv_replica.log.keyring import Keyring
+from sharedlogkv_replica.log.keyring import KeyLabel, Keyring
 
 PREAMBLE_SECONDS: Final = 30.0
 """Time to find or to append the preamble. It is enough for new connections over a slow link."""
@@ -64,29 +65,39 @@ class _Ciphers:
         self._keyring = keyring
         self._key = keyring.require_current()
         self._has_guards = has_guards
-        self._encrypter = Encrypter(keyring, naming, self._key)
-        self.naming = naming
         self.decrypter = Decrypter(keyring, naming.tag)
+        self.adopt(naming)
+
+    def adopt(self, naming: Naming) -> None:
+        """Use this naming for new records, and forget all announcements. The tag must stay the same."""
+        self.naming = naming
+        self._encrypter = Encrypter(self._keyring, naming, self._key)
+        self.decrypter.announced_ids.clear()
         self.decrypter.announced_ids.add(naming.first_key.id)
 
-    def encrypt(self, entries: Sequence[Entry]) -> Sequence[Entry]:
-        """Return the batch to append. Guards and an announcement that the log may lack come first.
+    def list_unannounced(self) -> list[KeyLabel]:
+        """Return the keys that the next batch must announce."""
+        keys = {**self.decrypter.used_keys, self._key.id: self._key}
+        return [key for key in keys.values() if key.id not in self.decrypter.announced_ids]
+
+    def encrypt(self, entries: Sequence[Entry], new_keys: Sequence[KeyLabel]) -> Sequence[Entry]:
+        """Return the batch to append. Guards that the log may lack, and the announcements of `new_keys`, come first.
 
         A lone barrier stays plain. It has no secret, and a log may acknowledge the barrier of a fence unwritten.
         """
         if len(entries) == 1 and entries[0].key == BARRIER_KEY:
             return entries
         batch = self._encrypter.encrypt(entries)
-        if self._key.id not in self.decrypter.announced_ids:
+        if new_keys:
             with_first_key = Encrypter(self._keyring, self.naming, self.naming.first_key)
-            batch[:0] = with_first_key.encrypt([build_announcement(self._key)])
+            batch[:0] = with_first_key.encrypt([build_announcement(key) for key in new_keys])
         return batch if self._has_guards else [*GUARDS, *batch]
 
-    def note_appended(self, first: Offset, *, added_records: int) -> Offset:
+    def note_appended(self, first: Offset, new_keys: Sequence[KeyLabel], *, added_records: int) -> Offset:
         """Note that the log has a batch of `encrypt`. Return the offset of the caller's first entry."""
         if added_records:
             self._has_guards = True
-            self.decrypter.announced_ids.add(self._key.id)
+            self.decrypter.announced_ids.update(key.id for key in new_keys)
         return Offset(first + added_records)
 
 
@@ -193,9 +204,25 @@ class EncryptedLog(SharedLog):
         self, batches: AsyncGenerator[Batch, None], counters: LogCounters
     ) -> AsyncGenerator[Batch, None]:
         async with aclosing(batches):
-            decrypter = self._require_ciphers().decrypter
+            ciphers = self._require_ciphers()
             async for batch in batches:
-                yield decrypter.decrypt(batch, counters)
+                known_preambles = ciphers.decrypter.preamble_records
+                plain = ciphers.decrypter.decrypt(batch, counters)
+                if ciphers.decrypter.preamble_records > known_preambles and batch.records[0][0] > START:
+                    await self._check_naming(ciphers)
+                yield plain
+
+    async def _check_naming(self, ciphers: _Ciphers) -> None:
+        """Follow a new replica that has found the log without any record, and has chosen another first key.
+
+        Otherwise a key would have two names, and its value would outlive its deletion.
+        """
+        if await self._inner.beginning() == START:
+            return
+        found = await self._read_beginning()
+        if found is not None and found.naming != ciphers.naming and found.naming.tag == ciphers.naming.tag:
+            ciphers.adopt(found.naming)
+            self._last_naming = found.naming
 
     def note_snapshot(self, own_records: Iterable[LogRecord]) -> None:
         """See `SharedLog.note_snapshot`."""
@@ -209,10 +236,11 @@ class EncryptedLog(SharedLog):
 
     async def _append_unfenced(self, entries: Sequence[Entry], deadline: float) -> Offset:
         ciphers = self._require_ciphers()
-        batch = ciphers.encrypt(entries)
+        new_keys = ciphers.list_unannounced()
+        batch = ciphers.encrypt(entries, new_keys)
         async with self._appending:
             first = await self._inner.append(batch, timeout_seconds=deadline - asyncio.get_running_loop().time())
-        return ciphers.note_appended(first, added_records=len(batch) - len(entries))
+        return ciphers.note_appended(first, new_keys, added_records=len(batch) - len(entries))
 
     def fenced_writer(self) -> FencedWriter:
         """See `SharedLog.fenced_writer`."""
@@ -224,9 +252,10 @@ class EncryptedLog(SharedLog):
         self, append_batch: AppendBatch, entries: Sequence[Entry], producer: ProducerIdentity, deadline: float
     ) -> Appended:
         ciphers = self._require_ciphers()
-        batch = ciphers.encrypt(entries)
+        new_keys = ciphers.list_unannounced()
+        batch = ciphers.encrypt(entries, new_keys)
         first, timestamp_ms = await append_batch(batch, producer, deadline)
-        return ciphers.note_appended(first, added_records=len(batch) - len(entries)), timestamp_ms
+        return ciphers.note_appended(first, new_keys, added_records=len(batch) - len(entries)), timestamp_ms
 
     # --- passed on ---
 

@@ -122,6 +122,8 @@ class Decrypter:
 
     Attributes:
         announced_ids: the keys that the log is known to announce.
+        used_keys: the keys of all authentic records so far, by id. The log may have lost their announcements.
+        preamble_records: number of the records below `PREAMBLE_PREFIX` so far.
     """
 
     def __init__(self, keyring: Keyring, tag: bytes) -> None:
@@ -129,10 +131,13 @@ class Decrypter:
         self._name_prefix = ENCRYPTED_PREFIX + tag
         self._ciphers: dict[bytes, _Gcm] = {}  # by key prefix and salt
         self.announced_ids: Final[set[str]] = set()
+        self.used_keys: Final[dict[str, KeyLabel]] = {}
+        self.preamble_records = 0
 
     def decrypt(self, batch: Batch, counters: LogCounters) -> Batch:
         """Return the plain form of a batch. Raises `EncryptionKeyMissing`."""
         records: list[LogRecord] = []
+        known_keys = len(self.used_keys)
         collected, origins = OriginList(), list(batch.origins)  # compiled code reads a list without a call
         for at, record in enumerate(list(batch.records)):
             offset, name, stored_value, header = record
@@ -145,8 +150,11 @@ class Decrypter:
                     records.append((offset, key, value, rev))
                     collected.add(user, time_ms, origins[at].logged_ms)
                     continue
+            self.preamble_records += name is not None and name.startswith(PREAMBLE_PREFIX)
             records.append(_replace_unauthentic(record, counters))
             collected.add(b"", 0, origins[at].logged_ms)
+        if len(self.used_keys) > known_keys:
+            self._keyring.require(*self.used_keys.values())
         return Batch(records, batch.position, batch.timestamp_ms, collected.origins, batch.ends_with_damage)
 
     def note_announcement(self, value: bytes | None) -> None:
@@ -162,24 +170,25 @@ class Decrypter:
         """Return the plaintext of the record that has the key `name` in the log; None unless it is authentic."""
         if name is None or ciphertext is None or len(ciphertext) <= _BODY_AT or not name.startswith(self._name_prefix):
             return None
-        salted_prefix = ciphertext[:_IV_AT]
-        decrypt = self._ciphers.get(salted_prefix)
-        if decrypt is None and (decrypt := self._derive_cipher(salted_prefix)) is None:
-            return None
+        decrypt = self._ciphers.get(ciphertext[:_IV_AT])
         try:
+            if decrypt is None:
+                return self._decrypt_with_new_salt(name, ciphertext)
             return decrypt(ciphertext[_IV_AT:_BODY_AT], ciphertext[_BODY_AT:], name)
         except InvalidTag:
             return None
 
-    def _derive_cipher(self, salted_prefix: bytes) -> _Gcm | None:
-        """Return the cipher for a new salt; None if its key is not loaded."""
+    def _decrypt_with_new_salt(self, name: bytes, ciphertext: bytes) -> bytes | None:
+        """Return the plaintext, and keep its cipher; None if its key is not loaded. Raises `InvalidTag`."""
         for key in self._keyring.loaded.values():
-            if salted_prefix.startswith(_build_key_prefix(key)):
+            if ciphertext.startswith(_build_key_prefix(key)):
+                cipher_key = derive(self._keyring.get_secret(key), CIPHER_PURPOSE)
+                decrypt: _Gcm = derive_gcm(cipher_key, ciphertext[_SALT_AT:_IV_AT]).decrypt
+                plaintext = decrypt(ciphertext[_IV_AT:_BODY_AT], ciphertext[_BODY_AT:], name)
                 if len(self._ciphers) >= CACHED_SALTS:
                     self._ciphers.clear()
-                cipher_key = derive(self._keyring.get_secret(key), CIPHER_PURPOSE)
-                self._ciphers[salted_prefix] = derive_gcm(cipher_key, salted_prefix[_SALT_AT:]).decrypt
-                return self._ciphers[salted_prefix]
+                self._ciphers[ciphertext[:_IV_AT]], self.used_keys[key.id] = decrypt, key
+                return plaintext
         return None
 
 

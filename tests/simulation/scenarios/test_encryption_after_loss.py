@@ -1,0 +1,53 @@
+"""An encrypted topic loses the records that name its keys."""
+
+import asyncio
+
+from tests.simulation.scenarios.scenario import scenario
+from tests.simulation.scenarios.test_encryption import (
+    assert_refuses,
+    encrypted,
+    give_keys,
+    list_needed,
+    start_with_lock,
+    switch_key,
+)
+from tests.simulation.scenarios.test_last_copy import get, put
+
+
+@encrypted
+async def test_an_earlier_key_is_announced_again_after_the_log_has_lost_its_announcement(store):
+    (replica,) = await start_with_lock(store, 1)
+    await switch_key(store, "second")
+    await switch_key(store, "first")
+    beginning = store.broker.end
+    await switch_key(store, "second")
+    assert await put(replica, "lock", "bob") == 204
+    store.broker.delete_before(beginning)
+    store.set_options({"first-offset": beginning})
+    await switch_key(store, "third")
+    assert await list_needed(replica) == ["first", "second", "third"]
+
+    give_keys(lacking := store.add_replica(), "first", "third")
+    lacking.options["start-from"] = "log"
+    await assert_refuses(lacking, "EncryptionKeyMissing", "'second'")
+
+
+@scenario(replicas=0, seeds=[1], write_mode="Leaderless")
+async def test_a_deleted_key_stays_deleted_if_a_new_replica_has_found_the_log_without_any_record(store):
+    broker = store.broker
+    give_keys(old := store.add_replica(), "second", "first")
+    await store.start()
+    await asyncio.sleep(2)
+    broker.delete_before(broker.end)
+    store.set_options({"first-offset": broker.begin})
+    give_keys(new := store.add_replica(), "first", "second")
+    await store.start()
+    assert await put(old, "lock", "ada") == 204
+    assert (await new.ask("DELETE", "/v1/kv/lock")).status == 204
+
+    broker.compaction_lag_seconds = broker.tombstone_seconds = 10
+    await asyncio.sleep(11)
+    broker.compact()
+    await new.stop()
+    await store.start()
+    assert await get(new) == 404
