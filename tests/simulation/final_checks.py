@@ -5,7 +5,6 @@ from typing import Any, Final
 
 from sharedlogkv_replica.core.keys import is_user_key
 from sharedlogkv_replica.core.packed_origins import time_of, user_of
-from sharedlogkv_replica.core.records import START
 from sharedlogkv_replica.replication.start.progress import Source
 from tests.chaos.final_state import Map, check_maps
 from tests.simulation.admin import Admin
@@ -66,13 +65,11 @@ def _read_accounts(replica: Replica) -> tuple[Any, ...]:
 def _read_origins(store: Store) -> dict[str, Map]:
     """Return the time and the user of each key, in the topic and at each replica, by name."""
     topic: dict[str, tuple[int, str]] = {}
-    batch = store.broker.fetch(START)
-    while batch is not None:
-        for (_, key, value, _), origin in zip(batch.records, batch.origins, strict=True):
-            if is_user_key(key):
-                topic.pop(key.decode(), None)
-                topic |= {} if value is None else {key.decode(): (origin.time_ms, origin.user)}
-        batch = store.broker.fetch(batch.position)
+    batch = store.broker.decrypt(store.broker.stored)
+    for (_, key, value, _), origin in zip(batch.records, batch.origins, strict=True):
+        if is_user_key(key):
+            topic.pop(key.decode(), None)
+            topic |= {} if value is None else {key.decode(): (origin.time_ms, origin.user)}
     maps: dict[str, Map] = {"the topic": topic}
     for replica in store.replicas:
         entries = replica.app.replica.store.scan_visible_with_origins(b"", None)

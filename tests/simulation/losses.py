@@ -210,7 +210,7 @@ class Losses:
                 stack.enter_context(replica.cut_from_log())
             end = await self._write_doomed_records(5 if has_straggler else self._chance.choice((0, 1, 3)))
             is_keeper_silent = loss is Loss.BEGINNING and fates[scene.keeper] is not _Fate.NONE
-            if loss in (Loss.MIDDLE, Loss.BAD_COPY) or is_keeper_silent:
+            if loss in (Loss.MIDDLE, Loss.BAD_COPY) or (is_keeper_silent and scene.settings.has_leader):
                 check = scene.keeper.app.replica.state.digest_check
                 await self._store.until(lambda: check.matched_at >= end, "a digest")
             scene.world.note(f"{loss}: offsets {start} to {end}; the keeper is {scene.keeper.name}")

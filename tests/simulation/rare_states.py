@@ -60,6 +60,10 @@ class Rare(enum.StrEnum):
     TWO_LOSSES = "a damaged log loses its tail"
     ACCEPTED_DAMAGE = "a person accepts a damaged log"
 
+    ENCRYPTED = "the topic is encrypted"
+    ENCRYPTED_LOSS = "an encrypted topic loses records"
+    SEVERAL_KEYS = "a replay needs several encryption keys"
+
 
 JUDGED: Final = (
     *("operations in Porcupine", "operations in etcd's validator", "watch events in etcd's validator"),
@@ -74,6 +78,8 @@ _DRAWN_STATES: Final = (
     Rare.NO_COMPLETE_REPLICA,
     Rare.TWO_LOSSES,
     Rare.ACCEPTED_DAMAGE,
+    Rare.ENCRYPTED,
+    Rare.ENCRYPTED_LOSS,
 )
 DRAWN: Final = (*(mode.value for mode in WriteMode), *Loss, *_DRAWN_STATES)
 """The goals that follow from a seed's draws, whatever the timing. So one seed is enough for each."""

@@ -16,6 +16,7 @@ from typing import Any
 from tests.chaos.nemesis_runner import Report
 from tests.simulation.admin import Admin, write_access_file
 from tests.simulation.clients.lasting import LastingClients
+from tests.simulation.encryption import Encryption
 from tests.simulation.final_checks import check_final_state
 from tests.simulation.invariants import Invariants
 from tests.simulation.losses import Losses
@@ -109,6 +110,7 @@ async def _play(world: World, settings: Settings, report: Report, counts: Counte
     scene = Scene(_build_store(world, settings, report.folder), settings, report, counts)
     admin, invariants, clients = Admin(scene), Invariants(scene), LastingClients(scene)
     losses = Losses(scene, admin, invariants, clients)
+    encryption = Encryption(scene) if settings.is_encrypted else None
     for replica in scene.replicas:
         scene.nemesis.start(replica)
     async with in_background(invariants.run):
@@ -121,6 +123,8 @@ async def _play(world: World, settings: Settings, report: Report, counts: Counte
             await Round(scene, admin, 2).carry_out()
         clients.stop()
         await check_final_state(scene, admin, invariants)
+        if encryption:
+            await encryption.check_final_state()
         if settings.has_leader:
             await run_races(scene)
     if settings.has_leader:

@@ -81,6 +81,7 @@ class Settings:
         nemeses: number of faults at the same time.
         append_seconds: median time that the broker needs to write a batch.
         is_old_broker: True if the broker says that it may show records that are not durable, as Kafka before 3.7.
+        is_encrypted: True if the replicas encrypt the topic.
     """
 
     write_mode: WriteMode
@@ -100,10 +101,11 @@ class Settings:
     nemeses: int
     append_seconds: float
     is_old_broker: bool
+    is_encrypted: bool
 
     @classmethod
     def choose(cls, chance: random.Random) -> Self:
-        """Return random settings."""
+        """Return random settings. Add a new draw at the end, so that each seed keeps its other settings."""
 
         def some(choices: Iterable[T], share: float) -> tuple[T, ...]:
             return tuple(each for each in choices if chance.random() < share)
@@ -142,6 +144,7 @@ class Settings:
             nemeses=chance.choice((1, 2, 2, 3)),
             append_seconds=0.3 if is_slow else 0.0,
             is_old_broker=chance.random() < 0.2,
+            is_encrypted=chance.random() < 0.25 and write_mode is not WriteMode.READ_ONLY,
         )
 
     @property
@@ -152,7 +155,8 @@ class Settings:
     @property
     def summary(self) -> str:
         """The kind of the store, its clients and its losses."""
-        return ", ".join((f"{self.replicas} x {self.write_mode.value}", self.closure, *self.features, *self.losses))
+        kind = f"{self.replicas} x {self.write_mode.value}{', encrypted' if self.is_encrypted else ''}"
+        return ", ".join((kind, self.closure, *self.features, *self.losses))
 
     @property
     def options(self) -> dict[str, object]:

@@ -1,7 +1,7 @@
 """A store in a simulation: a broker, and replicas that are whole `App`s. Each replica is a process on its own host."""
 
 import asyncio
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
@@ -64,6 +64,8 @@ class Replica:
     def start(self, *, clock_rate: float = 1.0) -> None:
         """Start a process. Its monotonic clock has a random origin."""
         assert self.process is None, f"{self.name} runs already"
+        for listener in self._store.start_listeners:
+            listener(self)
         network = self._store.world.network
         booted_seconds = network.scheduler.chance.uniform(0, 1000)
         self.process = HostProcess(network, self.name, clock_rate=clock_rate, booted_seconds=booted_seconds)
@@ -186,6 +188,7 @@ class Store:
         replicas: all replicas, also stopped ones.
         clients: the connections of `Replica.connect`, which stay open until the end.
         access_token: the credentials of `Replica.ask`; empty for none.
+        start_listeners: called before a replica starts. They may change its options.
     """
 
     def __init__(self, world: World, folder: Path, options: Mapping[str, object], **log_settings: Any) -> None:
@@ -194,6 +197,7 @@ class Store:
         self.replicas: list[Replica] = []
         self.clients: list[Client] = []
         self.access_token = ""
+        self.start_listeners: list[Callable[[Replica], None]] = []
         self._folder = folder
         self._options = {**_OPTIONS, **options}
 

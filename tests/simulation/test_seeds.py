@@ -30,6 +30,7 @@ SMALL = {
     "lease_seconds": 1,
     "slowdown": 16,
     "append_seconds": 0,
+    "is_encrypted": False,
 }
 
 
@@ -43,6 +44,7 @@ def test_the_fixed_seeds_break_no_promise_and_reach_every_rare_state(tmp_path):
 
 def test_a_seed_gives_the_same_trace_in_a_new_process_with_another_hash_seed(tmp_path, monkeypatch):
     mix = SMALL | {"features": tuple(Feature), "closure": Closure.FILE, "losses": (Loss.TAIL,), "fault_seconds": 3}
+    mix["is_encrypted"] = True
     monkeypatch.setenv("PYTHONHASHSEED", "2" if os.environ.get("PYTHONHASHSEED") == "1" else "1")
     with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
         other = pool.submit(simulate, 1, tmp_path / "other", **mix)

@@ -33,6 +33,7 @@ class Broker(MemoryBroker):
 
     Attributes:
         process: carries out the appends.
+        decrypt: returns the plain form of a stored batch, for `records` and all listeners.
         listeners: called for each appended record.
         batch_listeners: called with the records of each append, before `listeners`.
         losses: the log's end after each `lose_from`.
@@ -48,6 +49,7 @@ class Broker(MemoryBroker):
 
     def __init__(self, network: Network, **settings: Any) -> None:
         super().__init__(**settings)
+        self.decrypt: Callable[[Batch], Batch] = lambda batch: batch
         self.listeners: list[Callable[[LogRecord], None]] = []
         self.batch_listeners: list[Callable[[Sequence[LogRecord]], None]] = []
         self.losses: list[Position] = []
@@ -68,9 +70,14 @@ class Broker(MemoryBroker):
         self._clock = clock.Source(monotonic=now, unix_seconds=now, slice_time=now)
 
     @property
+    def stored(self) -> Batch:
+        """The whole log, as the broker stores it."""
+        return Batch(self._records, self.end, self.appended_ms, self._origins)
+
+    @property
     def records(self) -> Sequence[LogRecord]:
-        """The records that the log has now."""
-        return self._records
+        """The records that the log has now, after `decrypt`."""
+        return self.decrypt(self.stored).records
 
     @property
     def batch_ends(self) -> list[Position]:
@@ -98,10 +105,11 @@ class Broker(MemoryBroker):
             first = super().append(entries, producer)
         if producer is not None:
             self._batches.append((self.end, producer))
-        appended = self._records[len(self._records) - (self.end - first) :]
-        self._network.trace.update(repr(appended).encode())
-        for batch_listener in self.batch_listeners:
-            batch_listener(appended)
+        stored = self.stored.part(len(self._records) - (self.end - first), len(self._records), self.end)
+        self._network.trace.update(repr(stored.records).encode())
+        if appended := self.decrypt(stored).records:
+            for batch_listener in self.batch_listeners:
+                batch_listener(appended)
         for record in appended:
             for listener in self.listeners:
                 listener(record)

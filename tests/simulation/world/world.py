@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+import os
 import random
 import secrets
 from collections.abc import Awaitable, Callable, Iterator
@@ -99,6 +100,7 @@ class World(logging.Handler):
         with ExitStack() as stack:
             stack.enter_context(clock.use(source))
             stack.enter_context(mock.patch.object(random, "random", entropy.random))
+            stack.enter_context(mock.patch.object(os, "urandom", self.chance("ciphers").randbytes))
             stack.enter_context(
                 mock.patch.multiple(
                     secrets, token_bytes=entropy.randbytes, randbits=entropy.getrandbits, randbelow=entropy.randrange
