@@ -274,3 +274,23 @@ async def test_a_raised_compaction_lag_does_not_make_old_compactions_look_like_a
     store.broker.compaction_lag_seconds = 86_400.0
     await store.start()
     assert await replica.warnings() == []
+
+
+@scenario(replicas=1, seeds=[1])
+async def test_a_replica_whose_bad_copy_lacked_the_skip_of_an_earlier_loss_replays(store):
+    (leader,) = await find_roles(store)
+    await leader.stop()
+    start = store.broker.end
+    store.set_options({"lost-revision": 100, "start-from": "log"})
+    await store.start()
+    await find_roles(store)
+    assert await put(leader, "lock", "ada") == 204
+    start, end = next(each for each in store.broker.batch_ends if each > start), store.broker.end  # after the claim
+    await asyncio.sleep(10)
+    new = store.add_replica()
+    with store.broker.bad_copy(start, end, new.address):
+        new.start()
+        await asyncio.sleep(3)
+        assert (new.is_ready, new.app.replica.state.lost.pending) == (False, 100)
+    await store.until(lambda: new.is_ready, "the replay")
+    assert await get(new) == "ada"

@@ -157,11 +157,13 @@ class Repairer:
 
     def _observe(self, leader_mode: LeaderMode) -> Situation:
         state, view = self._state, leader_mode.view
+        # An incomplete map may have missed the skip, and the leader writes no second one.
+        awaits_skip = state.lost.pending and Fact.INCOMPLETE not in state.verdict.facts
         return Situation(
             now=clock.monotonic(),
             map_number=self._follower.starts if state.has_map else None,
             report=self._build_report(leader_mode.address),
-            wants_replay=state.verdict.drop is Drop.IN_TURN and not state.lost.pending,
+            wants_replay=state.verdict.drop is Drop.IN_TURN and not awaits_skip,
             is_matching=state.digest_check.state is DigestState.MATCHES,
             is_leader=view.role is Role.LEADER,
             leader_wrote_at=self._find_batch_of_other_leader(view),
