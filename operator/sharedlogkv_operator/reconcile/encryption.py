@@ -25,9 +25,10 @@ from sharedlogkv_operator.core.topic.encryption import (
 class EncryptionStep:
     """Keeps no state of its own, and sends no request for a plain store."""
 
-    def __init__(self, kube: KubeClient) -> None:
-        """Create the step. All stores share it."""
+    def __init__(self, kube: KubeClient, *, default_image: str) -> None:
+        """Create the step. `default_image` is for stores without `spec.image`."""
         self._kube = kube
+        self._default_image = default_image
 
     async def reconcile(self, resource: Resource, outcome: Outcome) -> tuple[Resource, Outcome]:
         """Run `plan`, and write a change to the status before any step acts on it.
@@ -51,9 +52,10 @@ class EncryptionStep:
             return resource, outcome
         resource = recover_encryption(resource, replicas)
         try:
-            decision = decide_encryption(resource, replicas, await read_key_secrets(self._kube, resource))
+            secrets = await read_key_secrets(self._kube, resource)
         except KubeUnavailable as error:
             return resource, replace(outcome, problem=outcome.problem or Finding(Reason.KUBE_UNAVAILABLE, str(error)))
+        decision = decide_encryption(resource, replicas, secrets, default_image=self._default_image)
         return replace(resource, encryption=decision.encryption), replace(
             outcome,
             problem=outcome.problem or find_start_obstacle(resource, replicas),
@@ -63,7 +65,7 @@ class EncryptionStep:
 
 
 async def read_key_secrets(kube: KubeClient, resource: Resource) -> dict[str, KeySecret]:
-    """Return the Secrets with the topic's keys, by name. They are not from the cache, because pods may end by them.
+    """Return the Secrets with the topic's keys, by name. A cached Secret could hide that a key is gone.
 
     Raises:
         KubeUnavailable: a request failed.

@@ -104,7 +104,7 @@ class Reconciler:
         self._leader_transfer = LeaderTransfer(self._observer, replica_client, now=now)
         self._take_over = TakeOver(self._observer, replica_client, now=now)
         self._deletion = Deletion(kube, access, self._observer, self._reporter, prefixes=self._prefixes, now=now)
-        self._encryption = EncryptionStep(kube)
+        self._encryption = EncryptionStep(kube, default_image=config.replica_image)
         self._migration = legacy.Migration(kube)
         self._restore = RestoreStep(kube, default_image=config.replica_image, now=now)
         self._last_copy = LastCopyStep(

@@ -19,6 +19,7 @@ from sharedlogkv_operator.core.children.manifests import (
 )
 from sharedlogkv_operator.core.children.scaling import count_replicas
 from sharedlogkv_operator.core.children.template_tracker import TemplateTracker
+from sharedlogkv_operator.core.children.upgrade import read_image
 from sharedlogkv_operator.core.children.write_mode import parse_template_mode
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable, ReplicaUnreachable
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
@@ -152,6 +153,7 @@ class ReplicaObserver:
             keys={name: status.encryption for name, status in statuses.items() if status.encryption is not None},
             lacks_encryption=any("encryption" not in status.features for status in statuses.values()),
             template_topic_id=read_template_variables(deployment).get(constants.ENV_TOPIC_ID),
+            template_image=read_image(deployment),
             template_encryption=read_encryption(get_object(deployment, "spec", "template")),
         )
 

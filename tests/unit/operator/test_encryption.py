@@ -13,6 +13,7 @@ from sharedlogkv_operator.core.model.conditions import TRUE, parse_conditions
 from sharedlogkv_operator.core.model.pods import read_encryption
 from tests.support.operator.jobs import find_child
 from tests.support.operator.world import World, failing, set_interference, settled
+from tests.unit.operator.upgraded_fleet import UpgradedFleet
 
 pytestmark = pytest.mark.asyncio
 
@@ -284,11 +285,41 @@ async def test_the_keys_return_after_an_older_operator_has_removed_them():
     assert applied(world) == "keys/a"
 
 
+def refuse_settings(pod, container="replica"):
+    state = {"waiting": {"reason": "CrashLoopBackOff", "message": "back-off 5m0s restarting failed container"}}
+    ended = {"terminated": {"exitCode": 2}}
+    pod["status"]["containerStatuses"] = [{"name": container, "state": state, "lastState": ended}]
+
+
 async def test_an_image_that_refuses_the_option_is_named():
     world = await running(image="older")
-    world.kube.pods[0]["status"]["containerStatuses"] = [{"state": {"terminated": {"exitCode": 2}}}]
+    refuse_settings(world.kube.pods[0])
     await world.reconcile()
-    assert_ready(world, "SettingsUnsupported", "too old for spec.encryption")
+    assert_ready(world, "SettingsUnsupported", "too old for spec.encryption, remove spec.image")
+
+
+@pytest.mark.parametrize(("spec", "container"), [({}, "replica"), ({"image": "other"}, "proxy")])
+async def test_the_image_is_not_blamed_if_it_is_the_operators_or_a_sidecar_fails(spec, container):
+    world = await running(**spec)
+    refuse_settings(world.kube.pods[0], container)
+    await world.reconcile()
+    assert "EncryptionLimited" not in parse_conditions(world.body)
+
+
+@pytest.mark.parametrize(("tag", "halted"), [("typo", "ab"), ("hang", "")])
+async def test_a_new_store_says_that_it_waits_for_the_upgrade_and_then_gets_it(tag, halted):
+    fleet = await UpgradedFleet.start(names="a")
+    await fleet.upgrade(tag)
+    put_keys(fleet, "a")
+    fleet.add("b", encryption=ENCRYPTION)
+    fleet.fates["b"] = "crash"
+    await fleet.run(seconds=10)
+    refuse_settings(fleet.kube.pods[-1])
+    await fleet.run(seconds=10)
+    ready = fleet.conditions("b")["Ready"]
+    assert (fleet.halted(), ready.reason) == (halted, "SettingsUnsupported")
+    assert f"wait for the upgrade, or set spec.image to image:{tag}" in ready.message
+    assert await fleet.upgrade("2", rounds=4) == "ab"
 
 
 async def test_a_plan_shows_the_hold_for_a_key():

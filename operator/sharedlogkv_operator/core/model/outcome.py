@@ -66,6 +66,7 @@ class Replicas:
         keys: the report of each replica that has answered and has a folder of keys, by pod.
         lacks_encryption: True if a replica is too old for an encrypted topic.
         template_topic_id: the topic in the Deployment's pod template.
+        template_image: the replicas' image in this template.
         template_encryption: the Secret and the key in this template; None if it has none.
     """
 
@@ -102,6 +103,7 @@ class Replicas:
     keys: Mapping[str, KeyReport] = field(default_factory=dict)
     lacks_encryption: bool = False
     template_topic_id: str | None = None
+    template_image: str | None = None
     template_encryption: EncryptionSpec | None = None
 
 

@@ -14,6 +14,8 @@ from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_ob
 from sharedlogkv_operator.core.model.encryption import EncryptionSpec
 from sharedlogkv_operator.core.text import shorten
 
+_INVALID_SETTINGS_STATUS: Final = 2
+
 STARTING_REASONS: Final = frozenset({"ContainerCreating", "PodInitializing"})
 TEXT_LIMIT: Final = 300
 DEFAULT_DEADLINE_SECONDS: Final = 600
@@ -100,6 +102,7 @@ class PodView:
         zone: the zone in the pod's labels, which Kubernetes sets from 1.35 on; otherwise empty.
         ready_since: the time since which the pod is ready; None if it is not ready.
         was_oom_killed: the latest end of the replica's container was a kill for lack of memory.
+        refuses_settings: the replica's container is down, and has ended with the status for invalid settings.
         is_unschedulable: the scheduler has found no node for the pod.
         encryption: the Secret and the key that the pod was given; None if it has none.
     """
@@ -124,6 +127,7 @@ class PodView:
     ready_since: datetime | None = None
     was_oom_killed: bool = False
     is_unschedulable: bool = False
+    refuses_settings: bool = False
     encryption: EncryptionSpec | None = None
 
 
@@ -258,12 +262,18 @@ def _view_pod(pod: JsonObject) -> PodView:
         ready_since=_parse_time(ready.get("lastTransitionTime")) if is_ready else None,
         was_oom_killed=_read_last_end(replica).get("reason") == "OOMKilled",
         is_unschedulable=get_object(conditions, "PodScheduled").get("reason") == "Unschedulable",
+        refuses_settings=_refuses_settings(replica),
         encryption=read_encryption(pod),
     )
 
 
 def _read_last_end(container: JsonObject) -> JsonObject:
     return get_object(container, "state", "terminated") or get_object(container, "lastState", "terminated")
+
+
+def _refuses_settings(replica: JsonObject) -> bool:
+    is_down = "running" not in get_object(replica, "state")
+    return is_down and _read_last_end(replica).get("exitCode") == _INVALID_SETTINGS_STATUS
 
 
 def _measure_launch(replica: JsonObject, created: datetime | None) -> float:

@@ -134,7 +134,7 @@ def find_key_obstacle(resource: Resource, replicas: Replicas | None, secrets: Ma
 
 
 def decide_encryption(
-    resource: Resource, replicas: Replicas | None, secrets: Mapping[str, KeySecret]
+    resource: Resource, replicas: Replicas | None, secrets: Mapping[str, KeySecret], *, default_image: str
 ) -> EncryptionDecision:
     """Return the decision for a bound store. `secrets` has all of `resource.encryption_secret_names`."""
     current = resource.encryption
@@ -157,7 +157,8 @@ def decide_encryption(
         pods = ", ".join(keys.list_pods_without(secrets[wanted.secret_name].ids[wanted.key]))
         message = f"waiting for the key {wanted.key} in {pods}. {kept}"
         return EncryptionDecision(chosen, Finding(Reason.ENCRYPTION_KEY_PENDING, message))
-    return EncryptionDecision(chosen, _describe_encrypted_store(resource, replicas))
+    finding = _describe_old_image(resource, replicas, default_image) or _describe_encrypted_store(resource, replicas)
+    return EncryptionDecision(chosen, finding)
 
 
 @dataclass(frozen=True, slots=True)
@@ -178,6 +179,7 @@ class _KeysInUse:
         return [pod for pod in self.readers if key_id not in (self.loaded[pod] or ())]
 
     def find_holders(self, keys: Sequence[KeyRef]) -> frozenset[str]:
+        """Return the pods that have loaded one of these keys, and all pods that do not answer."""
         return frozenset(pod for pod, ids in self.loaded.items() if ids is None or any(key.id in ids for key in keys))
 
 
@@ -250,6 +252,20 @@ def _describe_plain_store(resource: Resource, replicas: Replicas | None) -> Find
     return Finding(Reason.NEW_TOPIC_NEEDED, message)
 
 
+def _describe_old_image(resource: Resource, replicas: Replicas | None, default_image: str) -> Finding | None:
+    """Return a finding if a pod may end because its image does not know `--encryption-key`.
+
+    Such an image is from `spec.image`, or is the previous default: new stores get it until an upgrade is proven.
+    """
+    if replicas is None or replicas.template_image == default_image:
+        return None
+    if (pod := next((pod for pod in replicas.pods if pod.refuses_settings), None)) is None:
+        return None
+    cause = f"pod {pod.name} refuses its settings. If {replicas.template_image} is too old for spec.encryption"
+    remedy = _UPGRADE if resource.spec.image else f"wait for the upgrade, or set spec.image to {default_image}"
+    return Finding(Reason.SETTINGS_UNSUPPORTED, f"{cause}, {remedy}")
+
+
 def _describe_encrypted_store(resource: Resource, replicas: Replicas | None) -> Finding | None:
     topic = resource.spec.topic.name
     if _is_reported(Reason.TOPIC_NOT_ENCRYPTED, replicas):
@@ -258,10 +274,6 @@ def _describe_encrypted_store(resource: Resource, replicas: Replicas | None) -> 
             f"topic {topic} has plain records, and the replicas leave it unchanged. If the records are yours, remove "
             f"spec.encryption until the store is Ready, then add it again. {_advise_move(resource)}",
         )
-    for pod in replicas.pods if replicas and resource.spec.image else ():
-        if pod.trouble.removesuffix(")").endswith("exit status 2"):
-            message = f"pod {pod.name} refuses its settings. If its image is too old for spec.encryption, {_UPGRADE}"
-            return Finding(Reason.SETTINGS_UNSUPPORTED, message)
     if resource.spec.encryption is not None or _is_pruned(resource):
         return None
     message = f"topic {topic} stays encrypted without spec.encryption, so keep its Secret. {_advise_move(resource)}"
