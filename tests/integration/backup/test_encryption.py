@@ -107,6 +107,25 @@ def test_a_forgotten_recipient_is_pointed_out(url, slkv, tmp_path):
             slkv(url, "backup", path, *options)
 
 
+@pytest.mark.parametrize("backup", [SAMPLE, SAMPLE.with_name("version-1.slkv.gz")], ids=["encrypted", "plain"])
+def test_a_backup_in_the_place_of_its_key_gets_no_advice_to_convert_it(url, slkv, backup):
+    result = slkv(url, "restore", KEY_FILE, f"--identity={backup}")
+    assert (result.status, "no key file" in result.notes, "UTF-8" in result.notes) == (ExitStatus.USAGE, True, False)
+
+
+@pytest.mark.parametrize("options", [[], ["--armor"]], ids=str)
+def test_a_backup_that_age_itself_has_encrypted_gets_its_remedy(url, slkv, tmp_path, options):
+    path = tmp_path / "backup.age"
+    subprocess.run(["age", RECIPIENT, *options, "-o", path, SAMPLE.with_name("version-1.slkv.gz")], check=True)
+    for words in ["restore"], ["import", "--prefix=a/", "--yes"]:
+        assert "age --decrypt" in slkv(url, *words, path, IDENTITY).notes
+
+
+def test_an_export_warns_if_its_name_promises_encryption(url, slkv, tmp_path):
+    result = slkv(url, "export", tmp_path / "shop.slkv.age", "--prefix=key/")
+    assert (result.status, "will not be encrypted" in result.notes) == (0, True)
+
+
 def test_an_encrypted_store_gets_a_plain_backup_only_on_request(slkv, tmp_path):
     (tmp_path / "first").write_bytes(base64.b64encode(secrets.token_bytes(32)))
     with leading(f"--encryption-keys-dir={tmp_path}", "--encryption-key=first") as replica:

@@ -17,10 +17,12 @@ from sharedlogkv.inputs.files import UnusableFile, read_file
 from sharedlogkv.inputs.saved import parse_text, to_utf8
 from sharedlogkv.inputs.typed import parse_path
 
+AGE_FILE_START: Final = re.compile(rb"\s*(age-encryption\.org/|-----BEGIN AGE)")
+"""The start of a file that the program `age` has written."""
+
 _SECRET_LIMIT_BYTES: Final = 1 << 20
 _PRIVATE_KEY: Final = re.compile("AGE-SECRET-KEY-(PQ-)?1[0-9A-Z]{20}|PRIVATE KEY-----", re.IGNORECASE)
 _OTHER_KIND: Final = re.compile(r"ssh-|-----BEGIN|age1[a-z]{2,12}1|AGE-PLUGIN-|AGE-SECRET-KEY-PQ-")
-_ENCRYPTED_FILE: Final = re.compile(rb"\s*(age-encryption\.org/|-----BEGIN AGE)")
 _REMARK: Final = re.compile("#.*|public key:", re.IGNORECASE)  # `age-keygen` prints the latter
 _WORD: Final = re.compile(r"""[^\s,"'\ufeff]+""")
 
@@ -94,7 +96,7 @@ def parse_recipients(texts: Iterable[str], *, source: str) -> tuple[str, ...]:
 
 def parse_identities(content: bytes, *, source: str) -> tuple[str, ...]:
     """Return the private keys in a file of `age-keygen`. Raises `CommandFailed` if it has none, or a damaged one."""
-    if _ENCRYPTED_FILE.match(content):
+    if AGE_FILE_START.match(content):
         raise _refuse(f"{source} is itself encrypted; give it as --identity <(age --decrypt FILE)")
     pyrage, identities = import_pyrage(), []
     for place, word in _split_keys(_decode(content, source), source):
@@ -164,7 +166,9 @@ def _decode(content: bytes, source: str) -> str:
     try:
         return parse_text(content)
     except ValueError as error:
-        raise _refuse(f"{source} {error}") from error
+        # The error advises to save the file as UTF-8. That would destroy a backup that was named by mistake.
+        problem = str(error).partition(";")[0]
+        raise _refuse(f"{source} {problem}, so it is no key file; name a file from `age-keygen`") from error
 
 
 def _refuse(problem: str) -> CommandFailed:

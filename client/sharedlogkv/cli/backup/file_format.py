@@ -22,7 +22,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from typing import IO, Any, Final, Self
 
-from sharedlogkv.cli.backup.age_keys import NoIdentity, derive_recipient
+from sharedlogkv.cli.backup.age_keys import AGE_FILE_START, NoIdentity, derive_recipient
 from sharedlogkv.cli.backup.age_stream import AgeStream, BadAgeStream, OtherRecipient, open_decrypted, start_encryption
 from sharedlogkv.cli.backup.header import ACCOUNTS_VERSION, ENCRYPTED_VERSION, FIRST_VERSION, FORMAT, Header
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
@@ -36,7 +36,7 @@ HEAD_BYTES: Final = 16 << 10
 _COMPRESSION_LEVEL: Final = 1
 _GZIP_WINDOW_BITS: Final = 31
 _GZIP_MAGIC: Final = b"\x1f\x8b"
-_OTHER_ARCHIVES: Final = (_GZIP_MAGIC, b"PK\x03\x04", b"\xfd7zXZ", b"BZh", b"\x28\xb5\x2f\xfd", b"age-encryption")
+_OTHER_ARCHIVES: Final = (_GZIP_MAGIC, b"PK\x03\x04", b"\xfd7zXZ", b"BZh", b"\x28\xb5\x2f\xfd")
 _HEADER_LIMIT_BYTES: Final = 4096
 _LINE_LIMIT_BYTES: Final = 1 << 30  # more than the JSON of the largest value that a store can be set to accept
 
@@ -266,8 +266,10 @@ def _advise(line: bytes) -> str:
     """Return the remedy for a file that begins with `line`, after gzip was undone."""
     if line.startswith(b"SLKVLOG"):
         return "it is a store's log, so serve it with `slkv serve --log`"
+    if AGE_FILE_START.match(line):
+        return "the whole file is encrypted, so unpack it first, with `age --decrypt`"
     if line.startswith(_OTHER_ARCHIVES) or line[257:262] == b"ustar":
-        return "it is an archive, or compressed or encrypted once more, so unpack it first"
+        return "it is an archive, or compressed once more, so unpack it first"
     if snapshot_file.is_snapshot(line):
         return snapshot_file.REMEDY
     return "use another backup, or `slkv import` for JSON and .env files"

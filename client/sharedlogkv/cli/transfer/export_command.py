@@ -54,6 +54,8 @@ async def run_export(store: Store, arguments: Namespace) -> None:
     is_output = Location(LocalStorage(), arguments.target).is_standard_output
     with _explain_errors(arguments.target):
         format_name = _choose_format(arguments, is_output=is_output)
+    if arguments.target.endswith(".age"):
+        streams.note(f"warning: in spite of its name, {arguments.target} will not be encrypted; only a backup can be")
     scope = Scope(as_folder(arguments.prefix or b""), is_prefix=True)
     with open_spool() as items:
         async with open_states(store.transport, scope, [arguments.at]) as (state,):

@@ -5,6 +5,7 @@ import re
 from pathlib import Path, PurePath
 from typing import IO, Final
 
+from sharedlogkv.cli.backup.age_keys import AGE_FILE_START
 from sharedlogkv.cli.backup.file_format import HEAD_BYTES
 from sharedlogkv.cli.backup.header import FORMAT
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
@@ -54,6 +55,8 @@ def recognise_file(file: IO[bytes], name: str) -> str:
         return "backup"  # its reader knows what to say about a store's log and other gzip files
     if snapshot_file.is_snapshot(head):
         raise BadSource(name, snapshot_file.REMEDY)
+    if AGE_FILE_START.match(head):
+        raise BadSource(name, "the whole file is encrypted; import the output of `age --decrypt`")
     if _ARCHIVE.match(head):
         raise BadSource(name, "the file is an archive; unpack it, and import its content")
     text = head.decode(find_encoding(head), "replace").replace("\0", "").replace("\r", "\n")

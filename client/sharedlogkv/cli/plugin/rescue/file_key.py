@@ -15,7 +15,7 @@ from sharedlogkv.cli.plugin.rescue.plan import RescueFile
 from sharedlogkv.cli.plugin.rescue.progress import Progress
 
 ENTRY: Final = "identity"
-"""The default of `bootstrap.backup.identitySecretRef.key`, so a new store can use the Secret too."""
+"""The entry with the key. `bootstrap.backup.identitySecretRef` reads all entries, so it can name this Secret too."""
 
 
 async def read_keys(store: RescuedStore, progress: Progress, file: RescueFile) -> AgeKeys:
