@@ -1,6 +1,14 @@
 """The keys of an encrypted log: those in a folder, those in memory, and those that the log needs.
 
 A loaded key stays in memory when its file is removed. So the replica keeps working, and can still be saved.
+
+The log needs a key forever after its first use. So a key is only used for the first time while it is in the folder:
+
+| the file for new records is | the log needs its former key | new records use |
+|---|---|---|
+| changed or removed | yes | the former key |
+| changed | no | the file's new key |
+| removed | no | the newest key that the log needs |
 """
 
 import logging
@@ -32,7 +40,7 @@ class Keyring:
 
     Args:
         folder: has one file for each key, such as a mounted Secret. It may be missing.
-        current_name: the file with the key for new records. A later change of this file does not change that key.
+        current_name: the file with the key for new records.
 
     Attributes:
         loaded: all keys in memory, by id.
@@ -41,7 +49,7 @@ class Keyring:
     def __init__(self, folder: Path, current_name: str) -> None:
         self._folder = folder
         self._current_name = current_name
-        self._current: KeyLabel | None = None
+        self._configured: KeyLabel | None = None  # from the file `current_name`
         self._secrets: dict[str, bytes] = {}  # by id
         self._needed: dict[str, KeyLabel] = {}  # by id, the log's first key first
         self._ids_in_folder: dict[str, str] = {}  # by name
@@ -75,8 +83,14 @@ class Keyring:
         if key.id not in self.loaded:
             logger.info("loaded an encryption key", extra={"key": name, "id": key.id})
         self.loaded[key.id], self._secrets[key.id], self._ids_in_folder[name] = key, secret, key.id
-        if self._current is None and name == self._current_name:
-            self._current = key
+        if name == self._current_name and (self._configured is None or self._configured.id not in self._needed):
+            self._configured = key
+
+    def _choose_current(self) -> KeyLabel | None:
+        key = self._configured
+        if key is None or key.id in self._needed or key.id in self._ids_in_folder.values():
+            return key
+        return next((self.loaded[key_id] for key_id in reversed(self._needed) if key_id in self.loaded), None)
 
     def get_secret(self, key: KeyLabel) -> bytes:
         """Return the bytes of a loaded key."""
@@ -84,12 +98,13 @@ class Keyring:
 
     def require_current(self) -> KeyLabel:
         """Return the key for new records. Raises `EncryptionKeyMissing`."""
-        if self._current is None:
+        current = self._choose_current()
+        if current is None:
             raise EncryptionKeyMissing(
                 f"new records need the key {self._current_name!r}, but {self._explain_absence(self._current_name)}; "
                 "add this key, or choose another one"
             )
-        return self._current
+        return current
 
     def require(self, *keys: KeyLabel) -> None:
         """Note that the log needs `keys`. Raises `EncryptionKeyMissing` unless all needed keys are loaded."""
@@ -116,8 +131,9 @@ class Keyring:
     def describe(self) -> dict[str, object]:
         """Return the `encryption` object of the `/status` document. Needed keys after the first one are sorted."""
         needed = [self.loaded.get(key.id, key) for key in self._needed.values()]
+        current = self._choose_current()
         return {
-            "key": None if self._current is None else self._current._asdict(),
+            "key": None if current is None else current._asdict(),
             "loadedKeys": [key._asdict() for key in self.loaded.values()],
             "neededKeys": [key._asdict() for key in needed[:1] + sorted(needed[1:])],
         }

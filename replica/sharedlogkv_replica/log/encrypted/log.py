@@ -9,8 +9,8 @@
 | an encrypted one, because the beginning is lost | infers the naming; the next batch repeats the preamble's guards |
 | a plain one | raises `TopicNotEncrypted` |
 
-A replica announces its key in front of its first batch. So a replica that never becomes Ready writes nothing. It
-also announces each key whose records it has read without an announcement, which the log has then lost.
+A replica announces its key in front of its first batch. So a replica that never becomes Ready writes nothing.
+If the log has lost the announcement of another key in use, the replica repeats that announcement too.
 """
 
 import asyncio
@@ -75,8 +75,11 @@ class _Ciphers:
         self.decrypter.announced_ids.clear()
         self.decrypter.announced_ids.add(naming.first_key.id)
 
-    def list_unannounced(self) -> list[KeyLabel]:
-        """Return the keys that the next batch must announce."""
+    def prepare_batch(self) -> list[KeyLabel]:
+        """Take the keyring's current key for the next batch. Return the keys that this batch must announce."""
+        key = self._keyring.require_current()
+        if key.id != self._key.id:
+            self._key, self._encrypter = key, Encrypter(self._keyring, self.naming, key)
         keys = {**self.decrypter.used_keys, self._key.id: self._key}
         return [key for key in keys.values() if key.id not in self.decrypter.announced_ids]
 
@@ -236,7 +239,7 @@ class EncryptedLog(SharedLog):
 
     async def _append_unfenced(self, entries: Sequence[Entry], deadline: float) -> Offset:
         ciphers = self._require_ciphers()
-        new_keys = ciphers.list_unannounced()
+        new_keys = ciphers.prepare_batch()
         batch = ciphers.encrypt(entries, new_keys)
         async with self._appending:
             first = await self._inner.append(batch, timeout_seconds=deadline - asyncio.get_running_loop().time())
@@ -252,7 +255,7 @@ class EncryptedLog(SharedLog):
         self, append_batch: AppendBatch, entries: Sequence[Entry], producer: ProducerIdentity, deadline: float
     ) -> Appended:
         ciphers = self._require_ciphers()
-        new_keys = ciphers.list_unannounced()
+        new_keys = ciphers.prepare_batch()
         batch = ciphers.encrypt(entries, new_keys)
         first, timestamp_ms = await append_batch(batch, producer, deadline)
         return ciphers.note_appended(first, new_keys, added_records=len(batch) - len(entries)), timestamp_ms

@@ -88,6 +88,8 @@ def is_preamble(key: bytes, value: bytes | None) -> bool:
 
 def _decode_marker(value: bytes | None) -> _Marker | None:
     try:
-        return msgspec.json.decode(value or b"", type=_Marker)
+        marker = msgspec.json.decode(value or b"", type=_Marker)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return None
+    # An empty tag would admit the records of all topics, and a long one would break the bound of a record's size.
+    return marker if marker.format != FORMAT or len(marker.tag.encode()) == TAG_BYTES else None

@@ -5,13 +5,13 @@ import base64
 
 import pytest
 
-from sharedlogkv.inputs.topic_keys import parse_key
+from sharedlogkv.inputs.topic_keys import derive_key_id, parse_key
 from sharedlogkv_replica.config import parse_config
 from sharedlogkv_replica.core.records import BARRIER, Entry
 from sharedlogkv_replica.errors import ConfigError, EncryptionKeyMissing, LogRefused, LogUnavailable, TopicNotEncrypted
 from sharedlogkv_replica.log.encrypted.log import EncryptedLog
-from sharedlogkv_replica.log.encrypted.preamble import GUARDS
-from sharedlogkv_replica.log.keyring import Keyring
+from sharedlogkv_replica.log.encrypted.preamble import GUARDS, Naming, build_preamble
+from sharedlogkv_replica.log.keyring import KeyLabel, Keyring
 from tests.support.log.encrypted import PREAMBLE_RECORDS, build_key, write_keys
 from tests.support.log.memory import FaultyLog, MemoryBroker
 from tests.support.log.site import append, read_to
@@ -156,3 +156,59 @@ async def test_a_copy_of_the_whole_log_opens_but_a_record_of_another_log_is_a_fo
     log = await open_with("a")
     broker.append(copied)
     assert (await read_values(log), log.counters.forged_records) == ([], 1)
+
+
+@pytest.mark.asyncio
+@pytest.mark.parametrize("name", ["a", "b"])
+async def test_a_wrong_key_is_not_used_after_its_file_was_corrected(broker, open_with, tmp_path, name):
+    await open_with("a")
+    await append(await open_with("a", "b"), Entry(b"key", b"1"))
+    folder = write_keys(tmp_path / "mistaken", "a", "b", "wrong")
+    (folder / "wrong").replace(folder / name)
+    log = EncryptedLog(FaultyLog(broker), Keyring(folder, name))
+
+    async def start():
+        await log.open()
+        await read_values(log)
+
+    with pytest.raises(EncryptionKeyMissing, match="is another key"):
+        await start()
+    write_keys(folder, name)
+    await start()
+    await append(log, Entry(b"key", b"2"))
+    assert await read_values(await open_with("a", "b")) == [b"1", b"2"]
+
+
+@pytest.mark.asyncio
+async def test_a_key_that_is_removed_before_its_first_use_is_not_used_until_it_returns(open_with, tmp_path):
+    await open_with("a")
+    log = await open_with("a", "b")
+    (tmp_path / "a-b" / "b").unlink()
+    log.keyring.load()
+    await append(log, Entry(b"key", b"1"))
+    assert await read_values(await open_with("a")) == [b"1"]
+    assert log.keyring.describe()["key"]["name"] == "a"
+
+    write_keys(tmp_path / "a-b", "b")
+    log.keyring.load()
+    await append(log, Entry(b"key", b"2"))
+    with pytest.raises(EncryptionKeyMissing, match="'b'"):
+        await read_values(await open_with("a"))
+
+
+@pytest.mark.asyncio
+async def test_a_key_in_use_stays_when_its_file_is_overwritten(open_with, tmp_path):
+    log = await open_with("a")
+    (write_keys(tmp_path / "a", "wrong") / "wrong").replace(tmp_path / "a" / "a")
+    log.keyring.load()
+    await append(log, Entry(b"key", b"1"))
+    assert await read_values(await open_with("a")) == [b"1"]
+
+
+@pytest.mark.asyncio
+@pytest.mark.parametrize("tag", [b"", b"x" * 1000], ids=["empty", "long"])
+async def test_a_first_record_with_a_malformed_tag_is_a_forgery(broker, open_with, tag):
+    broker.append(build_preamble(Naming(KeyLabel("a", derive_key_id(build_key("a"))), tag)))
+    log = await open_with("a")
+    await append(log, Entry(b"key", b"1"))
+    assert (await read_values(log), log.counters.forged_records) == ([b"1"], 1)
