@@ -2,7 +2,8 @@
 
 The copy only adds. So it takes no right from the user who runs it, and a second run completes an interrupted one. A
 user or a role that has more in the target than in the source is the target's own, and is neither changed nor granted.
-A role gets no further permission if one of the target's own users has it.
+A role gets no further permission if one of the target's own users has it. Any other user with a name of the source
+looks like the work of an earlier run. So it is completed, with a warning.
 
 No server gives passwords. So the copy never enables authentication, which would shut out all users with a password.
 Whatever can't be copied becomes a warning, because the keys are of use without it.
@@ -77,6 +78,7 @@ class AccountCopier:
         self._source = source
         self._target = target
         self._wanted = self._present = Accounts()
+        self._roles_of_own_users: set[str] = set()
         self._result = CopiedAccounts()
         self._refusals: dict[tuple[str, str], str] = {}  # the first reason, by kind and name
 
@@ -94,7 +96,26 @@ class AccountCopier:
             if gateway is self._source and error.code == _UNIMPLEMENTED:
                 return ""  # a store without user management
             self._result.warnings.append(f"the copy has no users and roles: {_explain(gateway, error)}")
+        users = self._present.users
+        self._roles_of_own_users = {role for name in users if self._is_own_user(name) for role in users[name]}
         return "".join(self._result.warnings)
+
+    def describe_reused_users(self) -> str:
+        """Return a warning about the users of the target that may gain rights; empty if there are none."""
+        wanted, present = self._wanted, self._present
+        growing = {name for name, each in wanted.roles.items() if each > present.roles.get(name, frozenset())}
+        growing -= self._roles_of_own_users
+        names = [
+            name
+            for name, roles in present.users.items()
+            if not self._is_own_user(name) and (roles != wanted.users[name] or roles & growing)
+        ]
+        if not names:
+            return ""
+        return (
+            f"{self._target.name} already had {format_names('user', names)}, whose present logins get the rights from "
+            f"{self._source.name}; if a name means somebody else, run `etcdctl user delete`"
+        )
 
     async def copy(self) -> CopiedAccounts:
         """Add all that the target lacks, and read it back."""
@@ -112,21 +133,21 @@ class AccountCopier:
         return self._result
 
     async def _copy_role(self, name: str, wanted: frozenset[Permission], present: frozenset[Permission] | None) -> None:
-        if present is None:
-            await self._change("role", name, "add", name=name)
-        elif not present <= wanted:
+        missing = wanted - (present or frozenset())
+        if present is not None and not present <= wanted:
             self._refusals["role", name] = f"{self._target.name} has this name already, with other permissions"
             return
-        elif present != wanted and self._has_own_user(name):
+        if missing and name in self._roles_of_own_users:
             self._refusals["role", name] = f"{self._target.name} has this name already, with other users"
             return
-        for key, range_end, kind in sorted(wanted - (present or frozenset())):
+        if present is None:
+            await self._change("role", name, "add", name=name)
+        for key, range_end, kind in sorted(missing):
             permission = {"key": key, "range_end": range_end, "permType": kind}
             await self._change("role", name, "grant", name=name, perm=permission)
 
-    def _has_own_user(self, role: str) -> bool:
-        users = self._present.users.items()
-        return any(role in roles and not roles <= self._wanted.users.get(name, frozenset()) for name, roles in users)
+    def _is_own_user(self, name: str) -> bool:
+        return name not in self._wanted.users or not self._present.users[name] <= self._wanted.users[name]
 
     async def _copy_user(self, name: str, wanted: frozenset[str], present: frozenset[str] | None) -> None:
         if present is None:
@@ -167,10 +188,12 @@ class AccountCopier:
 
     async def _advise(self, users: list[str]) -> None:
         if users:
-            self._result.warnings.append(
+            advice = (
                 f"passwords are not copied, so {format_names('user', users)} can log in only with a certificate "
                 "until `etcdctl user passwd` has set one"
             )
+            reused = self.describe_reused_users()
+            self._result.warnings.append(f"{advice}; but {reused}" if reused else advice)
         if await _needs_login(self._source) and not await _needs_login(self._target):
             problem = f"{self._source.name} needs a login, but {self._target.name} is open to all"
             self._result.warnings.append(f"{problem}; set the passwords, and then run `etcdctl auth enable`")

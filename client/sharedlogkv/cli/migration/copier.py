@@ -69,6 +69,8 @@ async def copy_all(source: Gateway, target: Target) -> Summary:
         accounts = AccountCopier(source, target.gateway)
         if obstacle := await accounts.prepare():
             streams.note(f"{obstacle}; if you need them, interrupt the command, remove the cause, and repeat it")
+        if reused := accounts.describe_reused_users():
+            streams.note(reused)
         return await _fill(snapshot, leases, accounts, target)
     except BaseException:
         streams.note(f"{target.gateway.name} holds an unfinished copy; start no client on it")
