@@ -99,23 +99,35 @@ async def test_a_client_that_could_not_log_in_to_the_open_store_is_told_to_come_
     assert await refused(open_watch(client, "app")) == (3, "etcdserver: user name is empty")
 
 
-async def test_a_user_of_the_file_gets_no_power_over_the_lease_of_another_user_with_its_name(store):
+@pytest.mark.parametrize("prefix", ["other/", "app/b"])
+async def test_a_user_of_the_file_gets_no_power_over_the_lease_of_another_user_with_its_name(store, prefix):
     store.set_policy(CLOSED)
-    lease = await hold(await connect(store, metadata={"authorization": basic("app")}), b"app/a")
-    store.set_policy(build_policy(build_user("app", "write", prefix="other/")))
+    lease = await hold(await connect(store, metadata={"authorization": basic("app")}), b"app/a", b"app/b")
+    await (await log_in(store, "admin")).call("UserDelete", name="app")
+    store.set_policy(build_policy(build_user("app", "write", prefix=prefix)))
     other = await log_in(store, "app")
-    assert await refused(other.call("Put", key=b"other/a", lease=lease)) == NO_LEASE
+    assert await refused(other.call("Put", key=prefix.encode(), lease=lease)) == NO_LEASE
     assert await refused(other.call("LeaseRevoke", ID=lease)) == NO_LEASE
     assert (await other.call("LeaseKeepAlive", ID=lease)).TTL == 0
 
 
-async def test_a_user_of_the_file_renews_a_lease_with_an_admins_key_but_does_not_delete_this_key(store):
+async def test_a_user_that_moves_to_the_file_keeps_its_lease(store):
     store.set_policy(CLOSED)
-    shop = await log_in(store, "shop")
-    lease = await hold(shop, b"shop/a")
-    await (await log_in(store, "admin")).call("Put", key=b"blog/a", lease=lease)
-    assert (await shop.call("LeaseKeepAlive", ID=lease)).TTL == 600
-    assert await refused(shop.call("LeaseRevoke", ID=lease)) == NO_LEASE
+    lease = await hold(await connect(store, metadata={"authorization": basic("app")}), b"app/a")
+    store.set_policy(build_policy(build_user("app", "write", prefix="app/")))
+    assert (await (await log_in(store, "app")).call("LeaseKeepAlive", ID=lease)).TTL == 600
+
+
+@pytest.mark.parametrize("own_keys", [(), (b"shop/a",)])
+@pytest.mark.parametrize("name", ["shop", "app"])
+async def test_a_user_of_the_file_keeps_a_lease_with_an_admins_key(store, name, own_keys):
+    store.set_policy(build_policy(ADMIN, build_user(name, "write", prefix="shop/")))
+    holder, admin = await log_in(store, name), await log_in(store, "admin")
+    lease = await hold(holder, *own_keys)
+    await admin.call("Put", key=b"blog/a", lease=lease)
+    assert (await holder.call("LeaseKeepAlive", ID=lease)).TTL == 600
+    await holder.call("LeaseRevoke", ID=lease)
+    assert not (await admin.call("Range", key=b"blog/a")).kvs
 
 
 async def test_each_user_gets_the_time_of_a_lease_with_the_keys_that_it_may_read(store):

@@ -78,7 +78,7 @@ DECISIONS = {
         "granted keys deletion_bytes orphans checkpoint_count sum is_paused _index _index_by_user",
         {PROCESS: "_quota_users timers garbage"},
     ),
-    Lease: Decision("ttl_seconds user ends_when_empty remaining_seconds checkpoint_epoch quota", {}),
+    Lease: Decision("ttl_seconds user ends_when_empty remaining_seconds checkpoint_epoch quota source", {}),
     OwnRecords: Decision("newest sum", {}),
     RunningSum: Decision("total", {PROCESS: "cursor recounted"}),
     Quotas: Decision(

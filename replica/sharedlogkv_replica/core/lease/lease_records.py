@@ -11,6 +11,9 @@ from sharedlogkv_replica.core.storage.entry_hash import hash_entry
 LEASE_KEY_PREFIX: Final = b"\x00E"
 _SECONDS_LIMIT: Final = 10**10  # the longest time to live that a restore accepts
 
+FROM_ACCOUNT: Final = "account"
+FROM_BACKUP: Final = "backup"
+
 
 @final
 class Lease(ValueObject):
@@ -24,9 +27,11 @@ class Lease(ValueObject):
         checkpoint_epoch: epoch of the checkpoint (`core/lease/checkpoint_epoch.py`); 0 if the lease has no checkpoint.
         quota: id of the quota that pays for the lease (`core/tenants/quota_users.py`); empty if none is named. Earlier
             releases drop it, so it is no part of the digest.
+        source: `FROM_ACCOUNT` if `user` is from etcd's API, `FROM_BACKUP` if a restore has brought this name, or else
+            empty. It tells users of the same name apart (`core/writes/record_writer.py`). Earlier releases drop it too.
     """
 
-    __slots__ = ("checkpoint_epoch", "ends_when_empty", "quota", "remaining_seconds", "ttl_seconds", "user")
+    __slots__ = ("checkpoint_epoch", "ends_when_empty", "quota", "remaining_seconds", "source", "ttl_seconds", "user")
 
     def __init__(
         self,
@@ -37,6 +42,7 @@ class Lease(ValueObject):
         checkpoint_epoch: int = 0,
         *,
         quota: str = "",
+        source: str = "",
     ) -> None:
         self.ttl_seconds: Final = ttl_seconds
         self.user: Final = user
@@ -44,6 +50,7 @@ class Lease(ValueObject):
         self.remaining_seconds: Final = remaining_seconds
         self.checkpoint_epoch: Final = checkpoint_epoch
         self.quota: Final = quota
+        self.source: Final = source
 
     def parts(self) -> tuple[object, ...]:
         """See `ValueObject`."""
@@ -54,15 +61,24 @@ class Lease(ValueObject):
             self.remaining_seconds,
             self.checkpoint_epoch,
             self.quota,
+            self.source,
         )
 
     def with_checkpoint(self, remaining_seconds: int, epoch: int) -> "Lease":
         """Return this lease with a new checkpoint."""
-        return Lease(self.ttl_seconds, self.user, self.ends_when_empty, remaining_seconds, epoch, quota=self.quota)
+        return Lease(
+            self.ttl_seconds,
+            self.user,
+            self.ends_when_empty,
+            remaining_seconds,
+            epoch,
+            quota=self.quota,
+            source=self.source,
+        )
 
     def without_checkpoint(self) -> "Lease":
         """Return this lease as it was granted."""
-        return Lease(self.ttl_seconds, self.user, self.ends_when_empty, quota=self.quota)
+        return self.with_checkpoint(0, 0)
 
 
 def lease_key(lease_id: LeaseId) -> bytes:
@@ -84,6 +100,8 @@ def encode_lease(lease_id: LeaseId, lease: Lease | None) -> Entry:
         fields |= {"remaining": lease.remaining_seconds, "checkpointEpoch": lease.checkpoint_epoch}
     if lease.quota:
         fields["quota"] = lease.quota
+    if lease.source:
+        fields["source"] = lease.source
     return Entry(lease_key(lease_id), orjson.dumps(fields))
 
 
@@ -98,7 +116,8 @@ def decode_lease(value: bytes) -> Lease | None:
     try:
         fields = orjson.loads(value)
         user, quota = sys.intern(str(fields["user"])), sys.intern(str(fields.get("quota", "")))
-        lease = Lease(int(fields["ttl"]), user, bool(fields["endsWhenEmpty"]), quota=quota)
+        source = sys.intern(str(fields.get("source", "")))
+        lease = Lease(int(fields["ttl"]), user, bool(fields["endsWhenEmpty"]), quota=quota, source=source)
         if "checkpointEpoch" in fields:
             lease = lease.with_checkpoint(int(fields["remaining"]), int(fields["checkpointEpoch"]))
     except (KeyError, TypeError, ValueError):  # orjson's error is a ValueError

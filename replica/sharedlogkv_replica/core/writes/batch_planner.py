@@ -42,7 +42,13 @@ from typing import Final, assert_never, final
 from sharedlogkv_replica.core.access.accounts import Accounts
 from sharedlogkv_replica.core.changes.past_view import PastViews
 from sharedlogkv_replica.core.control_records import BatchHeader, RecordedRequest, Restore, Term
-from sharedlogkv_replica.core.lease.lease_records import LEASE_KEY_PREFIX, Lease, decode_lease, parse_lease_key
+from sharedlogkv_replica.core.lease.lease_records import (
+    FROM_ACCOUNT,
+    LEASE_KEY_PREFIX,
+    Lease,
+    decode_lease,
+    parse_lease_key,
+)
 from sharedlogkv_replica.core.reads.compares import SCAN_LIMIT_KEYS
 from sharedlogkv_replica.core.reads.ranges import check_revision
 from sharedlogkv_replica.core.records import ORIGIN_LIMIT_BYTES, Entry, LeaseId, Position, Revision
@@ -53,7 +59,7 @@ from sharedlogkv_replica.core.writes.account_planner import plan_account_change
 from sharedlogkv_replica.core.writes.branch_planner import BranchPlanner
 from sharedlogkv_replica.core.writes.branches import Branch, Item, StepResult
 from sharedlogkv_replica.core.writes.draft import Draft
-from sharedlogkv_replica.core.writes.record_writer import LeaseUse, RecordWriter
+from sharedlogkv_replica.core.writes.record_writer import RecordWriter
 from sharedlogkv_replica.core.writes.restore_planner import RESTORING, RestorePlanner
 from sharedlogkv_replica.core.writes.restores import BeginRestore, FinishRestore, LoadBackup, RestoreStep
 from sharedlogkv_replica.core.writes.transactions import (
@@ -368,7 +374,7 @@ class BatchPlanner:
 
     def _run_on_lease(self, operation: LeaseOperation, transaction: Transaction) -> LeaseState | None:
         if isinstance(operation, GrantLease):
-            self._grant(operation.lease, operation.ttl_seconds, transaction.user, None)
+            self._grant(operation.lease, operation.ttl_seconds, transaction, None)
         elif isinstance(operation, KeepLeaseAlive):
             return self._keep_alive(operation.lease, transaction)
         elif isinstance(operation, DescribeLease):
@@ -377,7 +383,7 @@ class BatchPlanner:
         elif isinstance(operation, ReadLeaseTtl):
             return self._describe_lease(operation.lease, self._writer.require_lease(operation.lease, None), ())
         elif isinstance(operation, RevokeLease):
-            self._writer.require_lease(operation.lease, transaction, LeaseUse.REVOKE)
+            self._writer.require_lease(operation.lease, transaction, moves_end=True)
             self._end_lease(operation.lease)
         elif isinstance(operation, ExpireLease):
             self._expire(operation.lease)
@@ -392,7 +398,7 @@ class BatchPlanner:
     def _put(self, put: Put, transaction: Transaction) -> None:
         lease_id = put.lease
         if lease_id and put.ttl_seconds:
-            self._grant(lease_id, put.ttl_seconds, transaction.user, put.key)
+            self._grant(lease_id, put.ttl_seconds, transaction, put.key)
         elif lease_id:
             self._writer.require_lease(lease_id, transaction)
         self._writer.put(put.key, put.value, lease_id)
@@ -440,17 +446,19 @@ class BatchPlanner:
 
     # --- leases ---
 
-    def _grant(self, lease_id: LeaseId, ttl_seconds: int, user: str, key: bytes | None) -> None:
+    def _grant(self, lease_id: LeaseId, ttl_seconds: int, transaction: Transaction, key: bytes | None) -> None:
         """Grant a lease. If it is made for a key, it ends with its last key."""
         if self._draft.get_lease(lease_id) is not None:
             raise InvalidTransaction(f"the lease {lease_id} exists already; use a new Idempotency-Key")
         ledger = self._draft.quota_ledger
-        quota = "" if ledger is None else ledger.choose_payer(user, key)
-        self._draft.write_lease(lease_id, Lease(ttl_seconds, user, ends_when_empty=key is not None, quota=quota))
+        quota = "" if ledger is None else ledger.choose_payer(transaction.user, key)
+        source = FROM_ACCOUNT if transaction.auth_revision > 0 else ""
+        lease = Lease(ttl_seconds, transaction.user, ends_when_empty=key is not None, quota=quota, source=source)
+        self._draft.write_lease(lease_id, lease)
 
     def _keep_alive(self, lease_id: LeaseId, transaction: Transaction) -> LeaseState:
         """Extend the lease. This is not undone if the batch fails, because a lease may last longer than promised."""
-        lease = self._writer.require_lease(lease_id, transaction, LeaseUse.KEEP_ALIVE)
+        lease = self._writer.require_lease(lease_id, transaction, moves_end=True)
         if self._timers is not None and not self._draft.has_ended(lease_id):
             self._timers.extend(lease_id, self._now + lease.ttl_seconds)
         if lease.checkpoint_epoch:  # of any epoch, because the next leader may continue an earlier one

@@ -1,25 +1,27 @@
 """Turn the changes of one transaction into records of a draft, within the limits of a batch and of a lease.
 
-**Who may use a lease.** A lease decides when its keys end, so the right to use it follows from `write` on these keys.
-A name alone is not enough: it may belong to somebody else after a deletion or a restore, or in a new access file.
+**Who may use a lease.** A lease decides when its keys end. So a caller needs `write` on these keys, unless it is the
+user of the access file that has granted the lease. An equal name does not prove this: it may have passed to somebody
+else by a deletion or a restore.
 
-| the caller | needs `write` on these keys: to attach a key | to keep it alive | to revoke it |
-|---|---|---|---|
-| its user, from etcd's API | none | all | all |
-| its user, from the access file | one, if it has any | one, if it has any | all |
-| any user, if it was granted in an open store | all | all | all |
-| another user from etcd's API, once it has a key | all | all | all |
+| the caller | the lease | needs `write` on |
+|---|---|---|
+| a user of the access file | its own | no key |
+| a user of the access file | has its name from a backup, which does not tell the kind of user | one key, if any |
+| a user of the access file | has its name from a user of etcd's API | all keys |
+| a user from etcd's API | has its name | all keys, but only to keep it alive or revoke it |
+| a user from etcd's API | of another user, once it has a key | all keys |
+| any user | granted in an open store | all keys |
 
-The last row is etcd's rule, except that no tenant ends the new lease of another. Admins, and the anonymous caller of an
-open store, may use every lease. So no change of the access mode costs a client its locks.
+For users from etcd's API this is etcd's rule, except that no tenant ends the new lease of another. Admins, and the
+anonymous caller of an open store, may use every lease. So no change of the access mode costs a client its locks.
 """
 
-import enum
 from typing import Final, final
 
 from sharedlogkv_replica.core.access.accounts import Accounts
 from sharedlogkv_replica.core.access.authorization import ANONYMOUS_REVISION, decode_ranges
-from sharedlogkv_replica.core.lease.lease_records import Lease
+from sharedlogkv_replica.core.lease.lease_records import FROM_BACKUP, Lease
 from sharedlogkv_replica.core.records import NO_LEASE, Entry, LeaseId, Revision, build_user_header
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, build_rev
 from sharedlogkv_replica.core.writes.draft import Draft
@@ -29,14 +31,6 @@ from sharedlogkv_replica.errors import LeaseNotFound, RecordTooLarge, Transactio
 LEASE_LIMIT_BYTES: Final = 512 << 10
 """Limit of `Draft.deletion_bytes`. The keys of a lease disappear at one revision, so they must fit one batch.
 They may take half of it, and encryption less than doubles their records."""
-
-
-class LeaseUse(enum.Enum):
-    """The columns of the module's table. A description of a lease needs the same as `ATTACH`."""
-
-    ATTACH = enum.auto()
-    KEEP_ALIVE = enum.auto()
-    REVOKE = enum.auto()
 
 
 @final
@@ -102,33 +96,45 @@ class RecordWriter:
         entry = Entry(key, value, rev, self._build_header(user), time_ms)
         self._draft.write(entry, previous=None if is_new else self._draft.get_visible(key))
 
-    def require_lease(
-        self, lease_id: LeaseId, transaction: Transaction | None, use: LeaseUse = LeaseUse.ATTACH
-    ) -> Lease:
+    def require_lease(self, lease_id: LeaseId, transaction: Transaction | None, *, moves_end: bool = False) -> Lease:
         """Return a lease. With `transaction=None`, it may belong to any user.
+
+        `moves_end` is True for a keepalive and for a revocation.
 
         Raises:
             LeaseNotFound: the lease does not exist, or the user of `transaction` may not use it.
         """
         lease = self._draft.get_lease(lease_id)
         if lease is not None:
-            if transaction is None or self._may_use(lease_id, lease, transaction, use):
+            if transaction is None or self._may_use(lease_id, lease, transaction, moves_end=moves_end):
                 return lease
             if lease.user == transaction.user:
                 raise LeaseNotFound(f"the lease {lease_id} has a key that this user may not write; create a new one")
         raise LeaseNotFound(f"the lease {lease_id} has ended, or this user has no such lease; create a new one")
 
-    def _may_use(self, lease_id: LeaseId, lease: Lease, transaction: Transaction, use: LeaseUse) -> bool:
+    def _may_use(self, lease_id: LeaseId, lease: Lease, transaction: Transaction, *, moves_end: bool) -> bool:
         if transaction.is_admin or transaction.auth_revision == ANONYMOUS_REVISION:
             return True
-        is_own, is_account = lease.user == transaction.user, transaction.auth_revision > 0
-        if not is_account and not transaction.writable:  # from a replica of an earlier release
-            return is_own
-        ranges = self._accounts.find_writable(transaction.user) if is_account else decode_ranges(transaction.writable)
-        writable, forbidden = self._draft.count_keys_of_lease(lease_id, ranges)
-        if not forbidden:
-            return is_own or not lease.user or (is_account and writable > 0)
-        return is_own and (use is LeaseUse.ATTACH if is_account else writable > 0 and use is not LeaseUse.REVOKE)
+        if transaction.auth_revision > 0:
+            return self._may_account_use(lease_id, lease, transaction.user, moves_end=moves_end)
+        return self._may_file_user_use(lease_id, lease, transaction)
+
+    def _may_account_use(self, lease_id: LeaseId, lease: Lease, user: str, *, moves_end: bool) -> bool:
+        if lease.user == user and not moves_end:
+            return True
+        writable, forbidden = self._draft.count_keys_of_lease(lease_id, self._accounts.find_writable(user))
+        return not forbidden and (lease.user == user or not lease.user or writable > 0)
+
+    def _may_file_user_use(self, lease_id: LeaseId, lease: Lease, transaction: Transaction) -> bool:
+        has_same_name = lease.user == transaction.user
+        if not transaction.writable:  # from a replica of an earlier release
+            return has_same_name
+        if has_same_name and not lease.source:
+            return True
+        if lease.user and not has_same_name:
+            return False
+        writable, forbidden = self._draft.count_keys_of_lease(lease_id, decode_ranges(transaction.writable))
+        return not forbidden or (lease.source == FROM_BACKUP and writable > 0)
 
     def require_fits_empty_batch(self, further_bytes: int = 0) -> None:
         """Raise `TransactionTooLarge` if the records of the transaction, with `further_bytes`, fit no batch."""

@@ -33,7 +33,7 @@ import msgspec
 
 from sharedlogkv_replica.core.access.accounts import Accounts, encode_auth_state, encode_role, encode_user
 from sharedlogkv_replica.core.control_records import Restore, RestorePhase, encode_control_record
-from sharedlogkv_replica.core.lease.lease_records import Lease
+from sharedlogkv_replica.core.lease.lease_records import FROM_BACKUP, Lease
 from sharedlogkv_replica.core.lease.leases import MIN_TTL_SECONDS
 from sharedlogkv_replica.core.records import NO_LEASE, Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, join_rev, lease_of, revision_of
@@ -162,7 +162,8 @@ class RestorePlanner:
         if step.accounts is not None:
             self._load_accounts(step.accounts, restore)
         for lease in step.leases:
-            draft.write_lease(lease.id, Lease(lease.ttl_seconds, lease.user, lease.ends_when_empty))
+            source = FROM_BACKUP if lease.user else ""
+            draft.write_lease(lease.id, Lease(lease.ttl_seconds, lease.user, lease.ends_when_empty, source=source))
         last_key = self._store.last_key()
         for (key, saved_rev, value), (user, time_ms) in zip(step.items, step.origins or _NO_ORIGINS, strict=False):
             if revision_of(saved_rev) > restore.backup_revision:
