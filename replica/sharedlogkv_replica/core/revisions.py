@@ -230,6 +230,10 @@ class RevisionTracker:
             self.revision = Revision(self._count_offsets(position))
         return control
 
+    def find_revision(self, position: Position) -> Revision:
+        """Return the revision at `position`, if `apply` has got all control records below it, and no later one."""
+        return self.revision if self.is_numbered_by_leader else Revision(self._count_offsets(position))
+
     def _count_offsets(self, position: int) -> int:
         """Return the number of offsets below `position`.
 

@@ -145,7 +145,7 @@ class ChangeScan:
         return changes
 
     def _find_revision(self) -> Revision:
-        return self._revisions.revision if self._revisions.is_numbered_by_leader else Revision(self.position)
+        return self._revisions.find_revision(self.position)
 
     def _is_wanted(self, key: bytes, revision: Revision, time_ms: int) -> bool:
         return (

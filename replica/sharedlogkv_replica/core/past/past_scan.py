@@ -232,7 +232,7 @@ class PastScan:
         return position >= min(place.position, self._end) and self.revision >= place.revision
 
     def _find_revision(self) -> Revision:
-        return self._revisions.revision if self._revisions.is_numbered_by_leader else Revision(self.position)
+        return self._revisions.find_revision(self.position)
 
     def _is_after_target(self, rev: bytes | None, time_ms: int) -> bool:
         if self._target.time_ms is not None:
