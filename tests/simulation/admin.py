@@ -52,6 +52,9 @@ class Admin:
             for prefix in TENANT_PREFIXES:
                 permission = {"permType": "WRITE", **build_range(prefix)}
                 await self._call("RoleGrantPermission", name="lasting", perm=permission)
+            if Feature.QUOTAS in scene.settings.features:
+                await self._call("UserAdd", name="lasting", options={"no_password": True})
+                await self._call("UserGrantRole", user="lasting", role="lasting")
         if scene.settings.closure is Closure.AUTH_ENABLE or (scene.settings.closure is Closure.LATE and scene.losses):
             await self.enable_auth()
         if (

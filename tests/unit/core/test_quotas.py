@@ -112,6 +112,34 @@ def test_leases_that_name_no_quota_are_placed_by_the_rights_of_their_users():
     assert grant_all(store, "amy") == 40
 
 
+def load_leases(store, user, count):
+    """Apply leases that name no quota, as a backup or an earlier release has them."""
+    store.apply(records_from(Offset(0), [encode_lease(lease(n), Lease(60, user, False)) for n in range(count)]))
+
+
+def test_placed_leases_that_end_in_one_batch_each_free_their_own_quota():
+    store = build_store({A: 6000, B: 6000}, ada=[A, B])
+    load_leases(store, "ada", 84)
+    commit(
+        store, "ada", *(RevokeLease(lease(n)) for n in range(84)), *(GrantLease(lease(n), 60) for n in range(84, 168))
+    )
+    assert [quota.lease_count for quota in store.quotas.all] == [42, 42]
+
+
+def test_placed_leases_do_not_limit_a_user_who_has_no_quota_any_more():
+    store = build_store({A: 6000}, ada=[A])
+    load_leases(store, "ada", 42)
+    assert grant_all(store, "ada") == 0
+    store.quota_users.set_writers(lambda _: [ALL])
+    assert grant_all(store, "ada") == 500
+
+
+def test_leases_keep_counting_once_after_an_earlier_release_has_rewritten_them():
+    store = build_store({A: 6000}, ada=[A])
+    load_leases(store, "ada", grant_all(store, "ada"))
+    assert (grant_all(store, "ada"), store.quotas.all[0].lease_count) == (0, 42)
+
+
 def test_a_tenant_with_all_its_leases_can_renew_a_key_with_a_time_to_live():
     store = build_store({A: 1000, B: 1000}, ada=[A, B])
     commit(store, "ada", Put(b"t/b/key", b"", lease(0), ttl_seconds=60))

@@ -69,3 +69,35 @@ async def test_leases_stay_with_their_quota_when_the_rights_of_their_user_change
         await store.add_user("next", "next")
         assert await store.fill_with_leases("next") == 0
         assert await store.put("b", b"/b/data", 6000) == ""
+
+
+@pytest.mark.parametrize("prefix", ["/", "/app/", "/app/d"])
+@in_virtual_time
+async def test_a_role_without_users_binds_nobody(prefix):
+    async with tenant_store() as store:
+        store.set_access({"app": "/app/"}, {}, defaultQuotaBytes=6000)
+        await store.grant("ops", below(prefix))
+        assert await store.put("app", b"/app/data", 10_000) == ""
+        assert await store.put("admin", b"/app/data", 20_000) == ""
+
+
+@pytest.mark.parametrize(("prefix", "quotas"), [("/", {}), ("/app/d", {}), ("/app/", {"/": 100_000})])
+@in_virtual_time
+async def test_the_role_of_another_user_leaves_a_user_of_the_access_file_its_room(prefix, quotas):
+    async with tenant_store() as store:
+        store.set_access({"app": "/app/"}, quotas, defaultQuotaBytes=6000)
+        await store.grant("ops", below(prefix))
+        await store.add_user("ops", "ops")
+        assert await store.put("app", b"/app/data", 10_000) == ""
+        assert {await store.refusal("app", "LeaseGrant", TTL=600) for _ in range(50)} == {""}
+        assert await store.put("ops", b"/app/data", 11_000) == NO_SPACE
+
+
+@in_virtual_time
+async def test_a_role_without_users_leaves_a_tenant_its_reserve():
+    async with tenant_store(max_bytes=200_000) as store:
+        store.set_access({}, {}, defaultQuotaBytes=100_000)
+        await store.add_tenant("a")
+        assert await store.put("a", b"/a/data", 100_000) == ""
+        await store.grant("ops", below("/"))
+        assert await store.fill_with_leases("a") == 32

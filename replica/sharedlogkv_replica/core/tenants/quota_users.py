@@ -1,22 +1,25 @@
 """Decides which quotas give a user room for keys, and which pay for its leases.
 
-**Keys.** A listed quota binds everybody. Default quotas follow from rights, and a right must only add room. So a key
-needs room in just one of the quotas that are open to its writer:
+**Keys.** A listed quota binds everybody. Default quotas follow from rights, and a right must only add room. So a role
+without users binds nobody, and a key needs room in just one of the quotas that are *open* to its writer:
 
 | the writer | the open quotas, of those for which the key counts |
 |---|---|
-| has a right on exactly the range of a quota with the key | this one, or the inner ones that it leaves out |
-| has no such right, as an admin | all; and a default quota that leaves out others does not bind such a writer |
+| *owns* a quota with the key: has a right on exactly its range | this quota, and the quotas within it |
+| may write all keys, as an admin | all; but a default quota that leaves out others does not bind this writer |
+| any other user of the access file | no default quota binds this writer |
+
+A user of the access file owns no default quota within a listed one, because the listed quota has given it room before.
 
 **Leases.** If a user may write only keys with a quota, one of these quotas pays for each new lease. The lease's record
 names it, so no change of users or roles moves a lease to another tenant, or frees its room. Restored leases, and those
 from before the quota, name none. Each replica *places* them by the rights of their users.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from typing import Final, final
 
-from sharedlogkv_replica.core.tenants.quotas import LEASE_OVERHEAD_BYTES, Quota, QuotaRange, Quotas, Segment
+from sharedlogkv_replica.core.tenants.quotas import ALL_KEYS, LEASE_OVERHEAD_BYTES, Quota, QuotaRange, Quotas, Segment
 
 
 @final
@@ -26,6 +29,7 @@ class QuotaUsers:
     def __init__(self, quotas: Quotas) -> None:
         self._quotas: Final = quotas
         self._find_writable: Callable[[str], Sequence[QuotaRange]] = lambda _: ()
+        self._file_users: Container[str] = ()
         self._writable: dict[str, dict[QuotaRange, None]] = {}  # results of `_find_writable`
         self._payers: dict[str, list[Quota]] = {}  # results of `_find_payers`
         # The leases that name no quota, by their users:
@@ -33,17 +37,24 @@ class QuotaUsers:
         self._unplaced: dict[str, int] = {}
         self._users_to_place: set[str] = set()
 
-    def set_writers(self, find_writable: Callable[[str], Sequence[QuotaRange]]) -> None:
-        """Set the function that returns the ranges that a user may write. Call this after changes of them or quotas."""
-        self._find_writable, self._writable, self._payers = find_writable, {}, {}
+    def set_writers(
+        self, find_writable: Callable[[str], Sequence[QuotaRange]], file_users: Container[str] = ()
+    ) -> None:
+        """Set the function that returns the ranges that a user may write, and the names in the access file.
+
+        Call this again after each change of rights or quotas.
+        """
+        self._find_writable, self._file_users = find_writable, file_users
+        self._writable, self._payers = {}, {}
 
     def find_open(self, user: str, segment: Segment) -> list[Quota]:
         """Return the quotas of which one needs room for a user's key in `segment`; none if no default binds it."""
+        quotas = [quota for quota in segment.quotas if not quota.is_unused]
         if own := self._find_own(user, segment):
-            return [quota for quota in segment.quotas if any(_opens(each, quota) for each in own)]
-        if all(quota.is_default and not self._quotas.leaves_out_keys(quota) for quota in segment.quotas):
-            return segment.quotas
-        return []
+            return [quota for quota in quotas if any(each.contains(quota.start, quota.end) for each in own)]
+        if user in self._file_users and ALL_KEYS not in self._writable_of(user):
+            return []
+        return quotas if all(each.is_default and not self._quotas.leaves_out_keys(each) for each in quotas) else []
 
     def choose_payer(self, user: str, key: bytes | None, planned: dict[Quota, int]) -> str:
         """Return the id of the quota for a user's new lease, which may be for one key; "" if no quota pays.
@@ -56,9 +67,10 @@ class QuotaUsers:
         rooms = [_count_room(quota) - planned.get(quota, 0) for quota in payers]
         return payers[rooms.index(max(rooms))].id if payers else ""
 
-    def find_payer(self, user: str, quota_id: str) -> Quota | None:
-        """Return the quota that pays for a lease with these fields."""
-        return self._quotas.by_id.get(self._placed[user][-1] if not quota_id and user in self._placed else quota_id)
+    def find_placed(self, user: str, ended: int) -> str:
+        """Return the id of the quota that `remove_lease(user, "")` frees after `ended` such calls; "" if none."""
+        placed, index = self._placed.get(user, []), ended - self._unplaced.get(user, 0)
+        return placed[-1 - index] if 0 <= index < len(placed) else ""
 
     def add_lease(self, user: str, quota_id: str) -> None:
         """Note that the map has got a lease."""
@@ -90,6 +102,7 @@ class QuotaUsers:
         """Find quotas for the new leases that name none. The map must have all users and roles."""
         if not self._users_to_place:
             return
+        # Users with fewer choices go first, so that the others leave them their room.
         for choices, user in sorted([(len(self._payers_of(each)), each) for each in self._users_to_place]):
             for _ in range(self._unplaced.pop(user) if choices else 0):
                 quota_id = self.choose_payer(user, None, {})
@@ -108,9 +121,13 @@ class QuotaUsers:
 
     def _find_own(self, user: str, segment: Segment) -> list[Quota]:
         writable = self._writable_of(user)
-        own = [quota for quota in segment.covering if (quota.start, quota.end) in writable]
-        is_listed = any(not quota.is_default for quota in segment.quotas)
-        return [quota for quota in own if not (is_listed and quota.is_unused)]  # for a user of the access file
+        own = [quota for quota in segment.covering if not quota.is_unused and (quota.start, quota.end) in writable]
+        if user not in self._file_users:
+            return own
+        return [quota for quota in own if not (quota.is_default and self._is_within_listed(quota))]
+
+    def _is_within_listed(self, quota: Quota) -> bool:
+        return any(not outer.is_default for outer in self._quotas.around(quota))
 
     def _payers_of(self, user: str) -> list[Quota]:
         if user not in self._payers:
@@ -125,18 +142,13 @@ class QuotaUsers:
             while rest is not None and (end is None or rest < end):
                 segment = self._quotas.segment_of(rest)
                 listed = [quota for quota in segment.quotas if not quota.is_default]
-                quotas = self._find_own(user, segment) or listed or self.find_open(user, segment)
+                quotas = self._find_own(user, segment) or listed
                 if not quotas:
                     return []
                 whole = [quota for quota in quotas if quota.contains(rest, end)]
                 payer = whole[0] if whole else quotas[-1]
                 payers[payer], rest = None, payer.end
         return list(payers)
-
-
-def _opens(own: Quota, other: Quota) -> bool:
-    """Return whether a right on the range of one quota lets a user take the room of the other."""
-    return own.contains(other.start, other.end) and (own.is_unused or not other.is_unused)
 
 
 def _count_room(quota: Quota) -> int:

@@ -25,6 +25,8 @@ from typing import Final, TypeAlias, final
 QuotaRange: TypeAlias = tuple[bytes, bytes | None]
 """The keys from the first bound (inclusive) to the second (exclusive). None means no upper bound."""
 
+ALL_KEYS: Final[QuotaRange] = b"", None
+
 LEASE_OVERHEAD_BYTES: Final = 600
 """Approximate memory that a lease takes, with its timer and its set of keys."""
 
@@ -42,11 +44,13 @@ class LeaseReserve:
     def __init__(self, store_bytes: int) -> None:
         self.leases = RESERVE_LEASES
         self._spare_bytes = store_bytes
+        self._quota_count = 0
 
-    def promise(self, growth_bytes: int, quota_count: int) -> None:
-        """Note that the sum of all limits has grown, or shrunk."""
-        self._spare_bytes -= growth_bytes
-        share = self._spare_bytes // (LEASE_OVERHEAD_BYTES * max(1, quota_count))
+    def change_promise(self, old_bytes: int, new_bytes: int) -> None:
+        """Note a change of one quota's `promised_bytes`."""
+        self._spare_bytes -= new_bytes - old_bytes
+        self._quota_count += int(new_bytes > 0) - int(old_bytes > 0)
+        share = self._spare_bytes // (LEASE_OVERHEAD_BYTES * max(1, self._quota_count))
         self.leases = share if 0 <= share < RESERVE_LEASES else RESERVE_LEASES
 
 
@@ -56,7 +60,7 @@ class Quota:
 
     Attributes:
         id: names the range in the records of leases.
-        is_unused: True for a default quota whose roles have no user.
+        is_unused: True for a default quota whose roles have no user. It counts its keys, but binds nobody.
         key_bytes: the sum of `entry_size` over the counted keys.
         lease_count: number of the leases that count for this quota.
         inner_lease_bytes: size of the leases of the quotas within this one, without their reserves.
@@ -70,6 +74,11 @@ class Quota:
         self.is_default = self.is_unused = False
         self.max_bytes = self.key_bytes = self.lease_count = self.inner_lease_bytes = self.refusals = 0
         self.reserve: Final = reserve
+
+    @property
+    def promised_bytes(self) -> int:
+        """The room that the store must keep for this quota."""
+        return 0 if self.is_unused else self.max_bytes
 
     @property
     def used_bytes(self) -> int:
@@ -221,8 +230,9 @@ class Quotas:
                 changed.append(quota)
             elif max_bytes and (quota.is_default != (keys in defaults) or quota.is_unused != (keys in unused)):
                 changed.append(quota)
-            self._reserve.promise(max_bytes - quota.max_bytes, len(self.all))
+            old_bytes = quota.promised_bytes
             quota.max_bytes, quota.is_default, quota.is_unused = max_bytes, keys in defaults, keys in unused
+            self._reserve.change_promise(old_bytes, quota.promised_bytes)
         for index in sorted({at for quota in changed for at in self._find_indexes(quota)}):
             self._assign(self._segments[index])
         for quota in changed:
@@ -252,7 +262,8 @@ class Quotas:
         covering = sorted([quota for quota in segment.covering if quota.max_bytes], key=_start_of, reverse=True)
         segment.covering = sorted(covering, key=_end_rank_of)
         quotas: list[Quota] = []
-        highest = highest_used = b""  # of the earlier starts; an earlier quota is inner unless it starts lower
+        # No earlier quota ends later. So a quota has none of them within it if it starts above all their starts.
+        highest = highest_used = b""
         for quota in segment.covering:
             start = _rank(quota.start)
             if not quota.is_default or start > (highest if quota.is_unused else highest_used):

@@ -23,7 +23,8 @@ class QuotaLedger:
         self._users = store.quota_users
         self._bytes: dict[Quota, int] = {}
         self._lease_counts: dict[Quota, int] = {}
-        # The same at `begin`, for those that have changed since:
+        self._ended_leases: dict[str, int] = {}  # net number of the leases that name no quota, by user
+        # The growth at `begin`, for the quotas that have changed since:
         self._bytes_at_begin: dict[Quota, int] = {}
         self._lease_counts_at_begin: dict[Quota, int] = {}
         self._segment_bytes: dict[Segment, int] = {}  # growth since `begin`
@@ -47,7 +48,7 @@ class QuotaLedger:
 
     def add_leases(self, lease: Lease, growth: int) -> None:
         """Note that a lease has begun (1), or ended (-1)."""
-        quota = self._users.find_payer(lease.user, lease.quota)
+        quota = self._quotas.by_id.get(lease.quota or self._track_placed(lease.user, growth))
         if quota is None:
             return
         before = self._lease_counts.get(quota, 0)
@@ -57,6 +58,12 @@ class QuotaLedger:
         for outer in self._quotas.around(quota):
             if not outer.is_default:
                 self._grow(outer, measure_leases(count + growth) - measure_leases(count))
+
+    def _track_placed(self, user: str, growth: int) -> str:
+        """Count a lease that names no quota, and return the id of its quota. A beginning undoes the last end."""
+        before = self._ended_leases.get(user, 0)
+        self._ended_leases[user] = before - growth
+        return self._users.find_placed(user, before if growth < 0 else before - 1)
 
     def _grow(self, quota: Quota, growth_bytes: int) -> None:
         before = self._bytes.get(quota, 0)

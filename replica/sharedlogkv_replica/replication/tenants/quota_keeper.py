@@ -9,16 +9,14 @@ A change of a role touches only the ranges that the role has gained or lost.
 """
 
 from collections.abc import Sequence
-from typing import Final
 
 from sharedlogkv_replica.aio.long_work import WorkQueue
 from sharedlogkv_replica.core.access.access_policy import OPEN_POLICY, AccessPolicy
 from sharedlogkv_replica.core.access.accounts import ROOT, AccountChanges
 from sharedlogkv_replica.core.access.authorization import Action, Caller, KeyRange, allowed_ranges
 from sharedlogkv_replica.core.storage.store import prefix_end
+from sharedlogkv_replica.core.tenants.quotas import ALL_KEYS
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
-
-_ALL_KEYS: Final = b"", None
 
 
 class _RoleRanges:
@@ -75,7 +73,7 @@ class QuotaKeeper:
             roles |= {*old} ^ {*self._user_roles.get(name, ())}
         changed: list[KeyRange] = []
         for name in sorted(roles):
-            ranges = set(self._list_ranges(name)) - {_ALL_KEYS}
+            ranges = set(self._list_ranges(name)) - {ALL_KEYS}
             changed += self._of_roles.replace(name, ranges)
             changed += self._of_used_roles.replace(name, ranges if self._accounts.members.get(name) else set())
         self._update(changed if self._policy.default_quota_bytes else ())
@@ -88,7 +86,7 @@ class QuotaKeeper:
             for keys in changed
         }
         store.quotas.set_limits(limits, defaults, {keys for keys in defaults if keys not in self._of_used_roles.counts})
-        store.quota_users.set_writers(self._find_writable)
+        store.quota_users.set_writers(self._find_writable, self._callers)
         if limits:
             self._count()
         if store.quotas.all and self._state.has_map and not self._state.is_restoring:
@@ -96,17 +94,17 @@ class QuotaKeeper:
 
     def _list_ranges(self, role_name: str) -> list[KeyRange]:
         if role_name == ROOT:
-            return [_ALL_KEYS]
+            return [ALL_KEYS]
         role = self._accounts.roles.get(role_name)
         ranges = () if role is None else role.ranges(Action.WRITE)
         return [(start, end) for start, end in ranges if end is None or start < end]
 
     def _find_writable(self, name: str) -> Sequence[KeyRange]:
         if name in self._callers:
-            return allowed_ranges(self._callers[name], Action.WRITE, *_ALL_KEYS)
+            return allowed_ranges(self._callers[name], Action.WRITE, *ALL_KEYS)
         user = self._accounts.users.get(name)
         ranges = [] if user is None else [keys for role in user.roles for keys in self._list_ranges(role)]
-        return [_ALL_KEYS] if _ALL_KEYS in ranges else ranges
+        return [ALL_KEYS] if ALL_KEYS in ranges else ranges
 
     def _count(self) -> None:
         if self._store.count_quotas_slice():
