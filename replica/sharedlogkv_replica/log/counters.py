@@ -54,7 +54,7 @@ class LogCounters:
         read_records: records in those batches.
         undecodable_records: records that were skipped because they could not be decoded.
         forged_records: records of an encrypted log that were left out because they are not authentic.
-        forged_replacements: those of them that may have the key of a real record, which compaction then removes.
+        forged_replacements: forged records that may have the key of a real record, which compaction then removes.
         deleted_unread_offsets: offsets that were skipped because their records were deleted before they were read.
         quota_throttled_reads: answers to the reader in which the broker has named a pause, because of a quota.
         read_errors: faults after which the reader has tried again.

@@ -61,9 +61,9 @@ _BODY_AT: Final = _IV_AT + IV_BYTES
 _Gcm: TypeAlias = Callable[[bytes, bytes, bytes], bytes]  # takes the IV, the data and the associated data
 
 _pack: Final = msgspec.msgpack.Encoder().encode
-_unpack: Final[Callable[[bytes], tuple[bytes, bytes | None, bytes | None, bytes, int]]] = (
-    msgspec.msgpack.Decoder().decode
-)
+_unpack: Final[Callable[[bytes], tuple[bytes, bytes | None, bytes | None, bytes, int]]] = msgspec.msgpack.Decoder(
+    tuple
+).decode
 
 
 def _build_key_prefix(key: KeyLabel) -> bytes:
