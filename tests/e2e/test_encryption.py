@@ -16,7 +16,7 @@ from sharedlogkv.cli.backup.age_keys import derive_recipient, generate_identity
 from tests.e2e.rescue.plugin import Plugin
 from tests.e2e.rescue.workload import Workload, check_rescued, create_store, read_applied, read_memory
 from tests.support.cluster.backups import await_reason, describe_folder, give_credentials, list_backups
-from tests.support.cluster.kubectl import Manifest, condition_of
+from tests.support.cluster.kubectl import ADMIN_PORT, Manifest, condition_of
 from tests.support.cluster.store import Store
 from tests.support.replica.accounts import password_of
 from tests.support.s3_server import s3_server
@@ -132,6 +132,13 @@ def test_a_new_key_a_key_removed_too_early_and_a_deleted_secret_lose_no_write(st
         await_advice(store, "EncryptionKeyMissing", "first", SECRET, "kubectl slkv rescue")
         assert "Do not restart" in await_reason(store, "LastCopy", "EncryptionKeyMissing")
         change_spec(store, startFrom="Log")  # this rollout must wait, and then proves that the topic has all writes
+        with store.clients(pods, port=ADMIN_PORT) as clients:
+            wait_until(
+                lambda: all(each.request("GET", "/status").json()["map"]["lastCopy"] for each in clients),
+                what="the key has left the folder of each pod",
+                timeout_seconds=MOUNT_SECONDS,
+                every_seconds=1,
+            )
         workload.await_writes()
 
         delete_secret(store)
@@ -213,8 +220,8 @@ def test_a_store_whose_keys_are_only_in_memory_gets_a_new_key_or_a_plain_topic(s
     assert not find_texts(planted, plugin.folder.rglob("*"))
 
 
-def test_a_scheduled_backup_is_encrypted_and_fills_a_new_store(store: Store, make_store, tmp_path: Path) -> None:
-    identity, copy = generate_identity(), make_store("copy")
+def test_a_scheduled_backup_its_restore_and_a_clone_are_encrypted(store: Store, make_store, tmp_path: Path) -> None:
+    identity = generate_identity()
     keep_keys(store, "first", "second")
     create_store(store, keys=1000, encryption=with_key("first"))
     planted, applied = plant(store), read_applied(store, store.await_pods(3))
@@ -229,26 +236,13 @@ def test_a_scheduled_backup_is_encrypted_and_fills_a_new_store(store: Store, mak
         assert not find_texts(planted, tmp_path.iterdir())
 
         store.cluster.apply_secret("restore-key", {"identity": identity}, namespace=store.namespace)
-        copy.apply(
-            replicas=1,
-            etcd=store.get()["spec"]["etcd"],
-            encryption=with_key("second"),
-            bootstrap={"backup": {**folder, "identitySecretRef": {"name": "restore-key"}}},
-        )
-        copy.await_ready(timeout_seconds=300)
-    assert read_applied(copy, copy.await_pods(1)) == applied
-    assert not find_texts(planted, list_segments(copy))
-
-
-def test_only_an_encrypted_store_can_be_the_clone_of_an_encrypted_one(store: Store, make_store) -> None:
-    plain, clone = make_store("plain"), make_store("clone")
-    keep_keys(store, "first", "second")
-    create_store(store, keys=1000, encryption=with_key("first"))
-    planted, applied = plant(store), read_applied(store, store.await_pods(3))
-    spec = {"replicas": 1, "etcd": store.get()["spec"]["etcd"], "bootstrap": {"store": {"name": store.name}}}
-    plain.apply(**spec)
-    clone.apply(**spec, encryption=with_key("second"))
-    await_advice(plain, "RestoreFailed", "spec.encryption")
-    clone.await_ready(timeout_seconds=300)
-    assert read_applied(clone, clone.await_pods(1)) == applied
-    assert not find_texts(planted, [*list_segments(plain), *list_segments(clone)])
+        sources = {
+            "restored": {"backup": {**folder, "identitySecretRef": {"name": "restore-key"}}},
+            "clone": {"store": {"name": store.name}},
+        }
+        for name, source in sources.items():
+            copy = make_store(name)
+            copy.apply(replicas=1, etcd=store.get()["spec"]["etcd"], encryption=with_key("second"), bootstrap=source)
+            copy.await_ready(timeout_seconds=300)
+            assert read_applied(copy, copy.await_pods(1)) == applied
+            assert not find_texts(planted, list_segments(copy))

@@ -40,7 +40,7 @@ def plan(progress, entries, file=FILE, seen=HEALTHY):
 @pytest.mark.parametrize(
     ("status", "key", "entries", "effect", "last_step"),
     [
-        (None, "a", {"a": A}, "becomes encrypted", "old topic shop.orders at old:9092, and all plain backups"),
+        (None, "a", {"a": A}, "becomes encrypted", "shop.orders at old:9092, any earlier one, and all plain backups"),
         (NEEDS_A, "b", {"a": A, "b": B, "notes": b"!"}, "retires the key 'a'", "remove the key 'a' of the Secret keys"),
         (NEEDS_A, "a", {"former": A, "a": B}, "needs only the key 'a'", "remove the key 'former' of"),
         (NEEDS_A, "a", {"a": B}, "No Secret has the key 'a'", "delete any old topic"),

@@ -42,7 +42,7 @@ def list_remaining_steps(plan: RescuePlan) -> list[str]:
         steps.append("set spec.backup.recipients, because an encrypted store gets no plain backups")
     if plan.plain_topics:
         topics = " and ".join(plan.plain_topics)
-        steps.append(f"take a new backup, then delete the plain data: the old topic {topics}, and all plain backups")
+        steps.append(f"take a new backup, then delete the old topic {topics}, any earlier one, and all plain backups")
     else:
         steps.append("delete any old topic")
     if plan.retired_keys:
