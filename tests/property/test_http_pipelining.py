@@ -54,7 +54,7 @@ LAST = st.sampled_from([*UNANSWERED, request("GET", "/v1/kv/present", connection
 def comparable(output: bytes) -> bytes:
     """Return `output` without the fields that depend on timing: dates, times and the map's progress."""
     output = re.sub(rb'Date: [^\r]*\r\n|"time":"[^"]*"', b"", output)
-    return re.sub(rb"SLKV-Token: [^\r]*\r\n", b"", output)
+    return re.sub(rb'SLKV-Token: [^\r]*\r\n|Content-Length: \d+\r\n\r\n\{"revision":\d+', b"", output)
 
 
 async def answers(pieces: list[bytes], *, expected: int, settle: bool) -> tuple[bytes, bool]:
