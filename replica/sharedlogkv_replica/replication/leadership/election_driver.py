@@ -365,6 +365,8 @@ class ElectionDriver:
     def on_batch_acknowledged(self, *, sent_at: float) -> None:
         """See `CommitterCallbacks`."""
         self._election.renew_lease(sent_at)
+        if not self.is_eligible:  # after an outage, this late batch may be all that the map has lacked
+            self.check_eligibility()
 
     def on_claimed(self, claimed: AcknowledgedClaim, *, sent_at: float) -> None:
         """See `CommitterCallbacks`."""
