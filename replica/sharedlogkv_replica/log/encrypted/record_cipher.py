@@ -27,7 +27,7 @@ import hashlib
 import os
 from binascii import b2a_base64
 from collections.abc import Callable, Sequence
-from typing import Final, TypeAlias, cast, final
+from typing import Final, TypeAlias, final
 
 import msgspec
 from cryptography.exceptions import InvalidTag
@@ -59,8 +59,6 @@ _IV_AT: Final = _SALT_AT + SALT_BYTES
 _BODY_AT: Final = _IV_AT + IV_BYTES
 
 _Gcm: TypeAlias = Callable[[bytes, bytes, bytes], bytes]  # takes the IV, the data and the associated data
-_Record: TypeAlias = tuple[object, bytes | None, bytes | None, bytes | None]
-"""A `LogRecord` whose offset compiled code passes on without a conversion."""
 
 _pack: Final = msgspec.msgpack.Encoder().encode
 _unpack: Final[Callable[[bytes], tuple[bytes, bytes | None, bytes | None, bytes, int]]] = msgspec.msgpack.Decoder(
@@ -132,18 +130,17 @@ class Decrypter:
         self._keyring = keyring
         self._name_prefix = ENCRYPTED_PREFIX + tag
         self._ciphers: dict[bytes, _Gcm] = {}  # by key prefix and salt
-        self._last_prefix = b""  # neighbouring records share their salt, so they need no look-up
-        self._last_cipher: _Gcm | None = None
         self.announced_ids: Final[set[str]] = set()
         self.used_keys: Final[dict[str, KeyLabel]] = {}
         self.preamble_records = 0
 
     def decrypt(self, batch: Batch, counters: LogCounters) -> Batch:
         """Return the plain form of a batch. Raises `EncryptionKeyMissing`."""
-        records: list[_Record] = []
+        records: list[LogRecord] = []
         known_keys = len(self.used_keys)
         collected, origins = OriginList(), list(batch.origins)  # compiled code reads a list without a call
-        for at, (offset, name, stored_value, header) in enumerate(cast("list[_Record]", list(batch.records))):
+        for at, record in enumerate(list(batch.records)):
+            offset, name, stored_value, header = record
             plaintext = self.authenticate(name, header if stored_value is None else stored_value)
             if plaintext is not None:
                 key, value, rev, user, time_ms = _unpack(plaintext)
@@ -154,12 +151,11 @@ class Decrypter:
                     collected.add(user, time_ms, origins[at].logged_ms)
                     continue
             self.preamble_records += name is not None and name.startswith(PREAMBLE_PREFIX)
-            records.append(_replace_unauthentic(batch.records[at], counters))
+            records.append(_replace_unauthentic(record, counters))
             collected.add(b"", 0, origins[at].logged_ms)
         if len(self.used_keys) > known_keys:
             self._keyring.require(*self.used_keys.values())
-        plain = cast("list[LogRecord]", records)
-        return Batch(plain, batch.position, batch.timestamp_ms, collected.origins, batch.ends_with_damage)
+        return Batch(records, batch.position, batch.timestamp_ms, collected.origins, batch.ends_with_damage)
 
     def note_announcement(self, value: bytes | None) -> None:
         """Note the value of a record below `ANNOUNCEMENT_PREFIX`. Raises `EncryptionKeyMissing`."""
@@ -174,10 +170,7 @@ class Decrypter:
         """Return the plaintext of the record that has the key `name` in the log; None unless it is authentic."""
         if name is None or ciphertext is None or len(ciphertext) <= _BODY_AT or not name.startswith(self._name_prefix):
             return None
-        if self._last_cipher is None or not ciphertext.startswith(self._last_prefix):
-            self._last_prefix = ciphertext[:_IV_AT]
-            self._last_cipher = self._ciphers.get(self._last_prefix)
-        decrypt = self._last_cipher
+        decrypt = self._ciphers.get(ciphertext[:_IV_AT])
         try:
             if decrypt is None:
                 return self._decrypt_with_new_salt(name, ciphertext)
