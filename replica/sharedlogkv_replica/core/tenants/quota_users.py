@@ -48,7 +48,7 @@ class QuotaUsers:
         self._writable, self._payers = {}, {}
 
     def find_open(self, user: str, segment: Segment) -> list[Quota]:
-        """Return the quotas of which one needs room for a user's key in `segment`; none if no default binds it."""
+        """Return the quotas in `segment` that are open to a user. The list is empty if no default quota binds it."""
         quotas = [quota for quota in segment.quotas if not quota.is_unused]
         if own := self._find_own(user, segment):
             return [quota for quota in quotas if any(each.contains(quota.start, quota.end) for each in own)]

@@ -60,7 +60,7 @@ class Quota:
 
     Attributes:
         id: names the range in the records of leases.
-        is_unused: True for a default quota whose roles have no user. It counts its keys, but binds nobody.
+        is_unused: True for a default quota whose roles have no user. It counts its keys, but limits no writes.
         key_bytes: the sum of `entry_size` over the counted keys.
         lease_count: number of the leases that count for this quota.
         inner_lease_bytes: size of the leases of the quotas within this one, without their reserves.
@@ -91,7 +91,7 @@ class Quota:
         return self.used_bytes / self.max_bytes
 
     def measure(self, lease_count: int, free_leases: int) -> int:
-        """Return the use in bytes with this number of leases, of which some do not count."""
+        """Return the use in bytes with `lease_count` leases. The first `free_leases` take no room."""
         inner_bytes = 0 if self.is_default else self.inner_lease_bytes
         return self.key_bytes + inner_bytes + measure_leases(lease_count, free_leases)
 
@@ -106,7 +106,7 @@ class Segment:
 
     Attributes:
         covering: the quotas whose range has the keys, by their ends. An inner quota comes before the outer one.
-        quotas: those of them for which the keys count.
+        quotas: the covering quotas for which the keys count.
         counted: the quotas whose `key_bytes` include the keys. After the counting, these are `quotas`.
         is_queued: True while the segment waits for the counting.
     """
@@ -303,7 +303,7 @@ class Quotas:
 
 
 def measure_leases(count: int, free_leases: int = RESERVE_LEASES) -> int:
-    """Return the size in bytes of a number of leases, of which some do not count."""
+    """Return the size in bytes of `count` leases. The first `free_leases` take no room."""
     return LEASE_OVERHEAD_BYTES * max(0, count - free_leases)
 
 

@@ -47,8 +47,8 @@ class RecordGate:
         self._state = state
         self._is_read_only = is_read_only
         self._check_beginning = check_beginning
-        self._at_start = copy(log.counters)  # when the current run began
-        self._deleted_at_start = 0  # the count of offsets that were deleted before they were read, at that time
+        self._at_start = copy(log.counters)  # the counters at the start of this run
+        self._deleted_at_start = 0  # `deleted_unread_offsets` at the start of this run
         self._may_lack_replaced = False  # True if the replay has passed a gap and a forged replacement
         self._keeps_last_copy = False  # True once this run has decided to keep a map that may lack deletions
         self.required_end = START
