@@ -23,7 +23,8 @@ from tests.support.replica.process import Running, leading
 from tests.support.waiting import wait_until
 
 WITHOUT_GRACE = (
-    "from sharedlogkv.cli import __main__, lock; lock.STOP_SECONDS = lock.GRACE_FRACTION = 0.001; __main__.main()"
+    "from sharedlogkv.cli import __main__; from sharedlogkv.cli.run import lock; "
+    "lock.STOP_SECONDS = lock.GRACE_FRACTION = 0.001; __main__.main()"
 )
 
 

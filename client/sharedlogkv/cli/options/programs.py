@@ -138,5 +138,5 @@ COMMANDS: Final = (
         _add_run,
         _finish_run,
     ),
-    Command("lock", "run a command while holding a lock", "lock:run_with_lock", _add_lock, _finish_lock),
+    Command("lock", "run a command while holding a lock", "run.lock:run_with_lock", _add_lock, _finish_lock),
 )

@@ -1,1 +1,1 @@
-"""`slkv run`: gives the keys below a prefix to a command, as variables or as files, and follows their changes."""
+"""`slkv run` and `slkv lock`: the commands that start another program, and stay as its parent."""

@@ -14,12 +14,12 @@ from argparse import Namespace
 from typing import Final
 
 from sharedlogkv.cli.errors import CommandExited, CommandFailed
-from sharedlogkv.cli.process_group import ProcessGroup
 from sharedlogkv.cli.run.bursts import Bursts
 from sharedlogkv.cli.run.folder import Folder
+from sharedlogkv.cli.run.process_group import ProcessGroup
 from sharedlogkv.cli.run.settings import Settings
+from sharedlogkv.cli.run.signal_relay import SignalRelay
 from sharedlogkv.cli.run.variables import Variables, remove_credentials
-from sharedlogkv.cli.signal_relay import SignalRelay
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import format_count, shorten
 from sharedlogkv.client import Store

@@ -11,9 +11,9 @@ from collections.abc import AsyncIterator
 from datetime import UTC, datetime
 from typing import Final
 
-from sharedlogkv.cli.cron import claim_run
 from sharedlogkv.cli.errors import CommandExited, CommandFailed, ExitStatus
-from sharedlogkv.cli.signal_relay import SignalRelay
+from sharedlogkv.cli.run.cron import claim_run
+from sharedlogkv.cli.run.signal_relay import SignalRelay
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import escape_bytes, shorten
 from sharedlogkv.client import HeldLock, LockTimeout, Store, StoreError

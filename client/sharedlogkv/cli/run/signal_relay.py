@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final
 
 from sharedlogkv.cli.errors import Signalled
-from sharedlogkv.cli.process_group import ProcessGroup, handle_signals
+from sharedlogkv.cli.run.process_group import ProcessGroup, handle_signals
 from sharedlogkv.cli.terminal import streams
 
 STOP_SIGNALS: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT)
