@@ -58,6 +58,8 @@ RUN target="/build/compiled/$(cd /app && echo lib/python3*/site-packages)" && mk
 COPY LICENSE pyproject.toml ./
 COPY client client
 COPY operator operator
+# Optional mirror of the npm registry. The installation fetches the console's libraries, unless the context has them.
+ARG NPM_CONFIG_REGISTRY
 RUN /build/pip/bin/pip --python /app/bin/python install --no-compile --no-deps --prefix /build/own . \
     && /app/bin/python -m compileall -q -s /build/own -p /app --invalidation-mode unchecked-hash /build/own/lib
 

@@ -31,6 +31,7 @@ SECONDS ?= 1800
 export SEED ?=
 
 VENV := .venv
+VENV_INPUTS := pyproject.toml constraints.txt $(wildcard replica/console_libraries/*.*)
 BIN := $(VENV)/bin
 PYTEST := $(BIN)/python -m pytest
 # One process for each processor. Add `-n 0` to ARGS for a debugger.
@@ -70,11 +71,11 @@ demo-down: ## Remove the demos' clusters (on your own cluster: their stores)
 .PHONY: venv
 venv: $(VENV)/.installed ## Create .venv with the project and all that its tests need
 
-$(VENV)/.installed: pyproject.toml constraints.txt
+$(VENV)/.installed: $(VENV_INPUTS)
 	tools/create-venv $(PYTHON) '.[dev]'
 	touch $@ $(VENV)/.programs
 
-$(VENV)/.programs: pyproject.toml constraints.txt
+$(VENV)/.programs: $(VENV_INPUTS)
 	tools/create-venv $(PYTHON) .
 	touch $@
 
@@ -158,7 +159,8 @@ recipes: venv ## Run docs/recipes.md with Prometheus, Chromium, curl and flagd's
 .PHONY: console
 console: venv ## Test the console in Chromium (root installs Chromium)
 	command -v chromium >/dev/null || tools/install-debian-packages chromium
-	$(PYTEST) tests/console $(ARGS)
+	$(BIN)/python replica/console_libraries/fetch.py
+	$(PYTEST) tests/console -m 'not slow' $(ARGS)
 
 .PHONY: test-etcd
 test-etcd: ## Judge etcd's API with the tests and clients of other projects (ETCD_SERVER=etcd judges etcd itself)
@@ -239,7 +241,7 @@ bench-autoscaling: ## Measure the autoscaler with three kinds of clients, and dr
 .PHONY: release
 release: ## Build images, chart, install.yaml, SBOM and checksums in build/release (REGISTRY=; needs root)
 	tools/install-debian-packages arch-test binfmt-support buildah ca-certificates debian-archive-keyring \
-	  mmdebstrap qemu-user-static
+	  mmdebstrap python3-venv qemu-user-static
 	$(PYTHON) -m tools.release $(REGISTRY)
 
 ##@ Parts

@@ -6,7 +6,8 @@ The build needs a C compiler and Python's headers. The same environment must con
 dependencies in the versions of constraints.txt, because the compiled code depends on their types. `make compiled` and
 the Dockerfile provide all this. With pip, use `--no-build-isolation`.
 
-Without the variable, nothing is compiled. pyproject.toml has the rest of the project's configuration.
+Without the variable, nothing is compiled. Each build of a package also fetches the console's libraries (ADR 54).
+pyproject.toml has the rest of the project's configuration.
 
 `COMPILED` lists the modules that run for each request, record or batch (ADR 10). Their code follows these rules:
 
@@ -22,6 +23,7 @@ Without the variable, nothing is compiled. pyproject.toml has the rest of the pr
 import importlib.util
 import os
 import shutil
+import subprocess
 import sys
 import sysconfig
 from concurrent.futures import ThreadPoolExecutor
@@ -270,7 +272,13 @@ class ParallelBuild(build_ext):
 
 
 class Project(Distribution):
-    """Uses `ParallelBuild`. The table `cmdclass` in pyproject.toml would replace an argument of this name."""
+    """Adapts the commands. The table `cmdclass` in pyproject.toml would replace an argument of this name."""
+
+    def run_command(self, command: str) -> None:
+        """Fetch the console's libraries before the files of a package are collected. A store also runs without them."""
+        if command in ("build_py", "sdist") and not self.have_run.get(command):
+            subprocess.run([sys.executable, "replica/console_libraries/fetch.py"], check=False)
+        super().run_command(command)
 
     def get_command_class(self, command: str) -> type[Command]:
         """Return the class of a command."""

@@ -5,6 +5,7 @@
 The image has the same base as the image that the tests use: Debian with its Python.
 """
 
+import base64
 import hashlib
 import importlib.metadata
 import json
@@ -35,19 +36,22 @@ _LOCAL_REPOSITORY = "localhost/sharedlogkv"
 _BASE_IMAGE = "localhost/base"
 _BUILD_STAGE_IMAGE = "localhost/build-stage"
 _CROSS_CONTAINERFILE = layout.REPOSITORY / "tools/cross-compile.Containerfile"
+_CONSOLE_LIBRARIES = "sharedlogkv_replica/console/libraries"
 
 
 def build_release(registry: str) -> None:
     """Write all files of the release to `OUTPUT`.
 
     Raises:
-        TestbedError: A program failed.
+        TestbedError: A program failed, or the console's libraries are not available.
     """
     for old in {OUTPUT, *CACHE.parent.glob("*")} - {CACHE}:
         shutil.rmtree(old, ignore_errors=True)
     for folder in (OUTPUT, CACHE, LOG.parent):
         folder.mkdir(parents=True, exist_ok=True)
     LOG.write_text("")
+    # The images take the libraries from the checkout, so only this machine needs the settings of the npm registry.
+    run(sys.executable, layout.REPOSITORY / "replica/console_libraries/fetch.py", log=LOG)
     build.build([steps.helm()], running=[])
     write_installers(OUTPUT, repository=f"{registry}/sharedlogkv", helm=steps.helm().output)
     _create_index(_BASE_IMAGE, [_build_base(architecture) for architecture in ARCHITECTURES])
@@ -127,7 +131,7 @@ def _cross_compile(architecture: str) -> Iterator[list[str]]:
 
 
 def build_sbom(root: Path) -> dict[str, object]:
-    """Return a CycloneDX document with the Debian packages and the Python packages in the file system of an image."""
+    """Return a CycloneDX document with the Debian, Python and npm packages in the file system of an image."""
     debian = (root / "etc/debian_version").read_text().strip()
     components = [{"type": "operating-system", "name": "debian", "version": debian}]
     fields = "--showformat=${Package} ${Version} ${Architecture} ${source:Package}\n"
@@ -145,8 +149,33 @@ def build_sbom(root: Path) -> dict[str, object]:
         "specVersion": "1.6",
         "version": 1,
         "metadata": {"component": {"type": "container", "name": "sharedlogkv", "version": VERSION}},
-        "components": components,
+        "components": [*components, *list_console_components(root)],
     }
+
+
+def list_console_components(root: Path) -> list[dict[str, object]]:
+    """Return the CycloneDX components of the console's libraries in the file system of an image.
+
+    Raises:
+        TestbedError: The image lacks the libraries.
+    """
+    path = next(root.glob(f"app/lib/python3*/site-packages/{_CONSOLE_LIBRARIES}/record.json"), None)
+    record = json.loads(path.read_text()) if path else {"problem": "their download has not run"}
+    if "problem" in record:
+        raise TestbedError(f"the image lacks the console's libraries: {record['problem']}")
+    return [
+        {
+            "type": "library",
+            "name": each["name"],
+            "version": each["version"],
+            "purl": f"pkg:npm/{quote(each['name'])}@{quote(each['version'])}",
+            "licenses": [{"expression": each["license"]}],
+            "hashes": [
+                {"alg": "SHA-512", "content": base64.b64decode(each["integrity"].removeprefix("sha512-")).hex()}
+            ],
+        }
+        for each in record["packages"]
+    ]
 
 
 def _create_index(name: str, members: list[str]) -> None:
