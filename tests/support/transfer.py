@@ -4,8 +4,7 @@ import os
 import random
 from pathlib import Path
 
-from sharedlogkv.cli.options.command import Parser
-from sharedlogkv.cli.options.sources import add_source
+from sharedlogkv.cli.arguments import parse_arguments
 from sharedlogkv.cli.transfer.source import open_source
 from sharedlogkv.client import Put, Store
 from sharedlogkv.client.model import to_bytes
@@ -30,10 +29,7 @@ def build_odd_items(count, seed):
 
 def parse_source(source, *words):
     """Return the arguments of an import."""
-    parser = Parser()
-    add_source(parser)
-    parser.set_defaults(timeout_seconds=20)
-    return parser.parse_args([str(source), *words])
+    return parse_arguments(["import", str(source), "--all", *words], {}, is_plugin=False)
 
 
 def read_source(source, *words, prefix=b""):

@@ -1,6 +1,5 @@
 """The entry points of `slkv` and `kubectl-slkv`: signals, error messages and the exit status."""
 
-import argparse
 import logging
 import os
 import signal
@@ -10,9 +9,9 @@ from typing import NoReturn
 
 from sharedlogkv.cli import quick_start
 from sharedlogkv.cli.arguments import parse_arguments
-from sharedlogkv.cli.completion import show_completion_script
+from sharedlogkv.cli.dispatch import load, run_command
 from sharedlogkv.cli.errors import CommandExited, CommandFailed, ExitStatus, Signalled
-from sharedlogkv.cli.serve import serve
+from sharedlogkv.cli.records import Arguments
 from sharedlogkv.cli.terminal import signals, streams
 from sharedlogkv.dependencies import explain_missing_package
 
@@ -46,31 +45,18 @@ def run(words: Sequence[str], environ: Mapping[str, str], *, is_plugin: bool = F
     arguments = parse_arguments(words, environ, is_plugin=is_plugin)
     try:
         with explain_missing_package("slkv"):
-            if arguments.command == "serve":
-                options = [] if arguments.max_txn_ops is None else [f"--max-txn-ops={arguments.max_txn_ops}"]
-                options += ["--etcd-user-management=true"] if arguments.etcd_user_management else []
-                address = {"host": arguments.host, "port": arguments.port, "etcd_port": arguments.etcd_port}
-                serve(**address, log=arguments.log, options=options)
-            elif arguments.command == "completion":
-                show_completion_script(arguments.shell)
-            elif is_plugin or arguments.command != "get" or not _try_plain_get(words, arguments, environ):
-                if is_process:
-                    quick_start.import_client()
-                from sharedlogkv.cli.dispatch import run_command  # noqa: PLC0415 -- only these commands need aiohttp
-
-                run_command(arguments, environ, is_plugin=is_plugin)
+            is_get = arguments.command == "get" and not is_plugin
+            if is_get and load("quick_get:try_plain_get")(words, arguments, environ):
+                return ExitStatus.OK
+            if is_process and isinstance(arguments, Arguments):  # the other commands need no client
+                quick_start.import_client()
+            run_command(arguments, environ)
     except CommandFailed as error:
         streams.note(str(error))
         return error.status
     except CommandExited as exited:
         return exited.status
     return ExitStatus.OK
-
-
-def _try_plain_get(words: Sequence[str], arguments: argparse.Namespace, environ: Mapping[str, str]) -> bool:
-    from sharedlogkv.cli.quick_get import try_plain_get  # noqa: PLC0415 -- `--help` need not wait for TLS
-
-    return try_plain_get(words, arguments, environ)
 
 
 def _check_kafka(words: Sequence[str], environ: Mapping[str, str]) -> int:

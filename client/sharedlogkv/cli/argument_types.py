@@ -8,7 +8,6 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any, Final, NamedTuple, TypeVar
 
-from sharedlogkv.cli import serve
 from sharedlogkv.cli.points import Point, parse_point
 from sharedlogkv.inputs.addresses import split_list
 from sharedlogkv.inputs.typed import parse_seconds, parse_whole_seconds, parse_word
@@ -70,8 +69,8 @@ def parse_port(text: str) -> int:
 
 
 def parse_optional_port(text: str) -> int | str:
-    """Return a port, or `serve.NO_PORT`."""
-    return serve.NO_PORT if text.lower() == serve.NO_PORT else parse_port(text)
+    """Return a port, or `none`."""
+    return "none" if text.lower() == "none" else parse_port(text)
 
 
 def parse_store(text: str) -> str:

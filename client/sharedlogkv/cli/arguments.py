@@ -9,17 +9,15 @@ from typing import Any, Final
 
 from sharedlogkv import __version__
 from sharedlogkv.cli import argument_types as types
-from sharedlogkv.cli import completion, serve
-from sharedlogkv.cli.options import backups, changes, export, keys, lifecycle, plans, programs, rescue, scopes
+from sharedlogkv.cli import completion
+from sharedlogkv.cli.options import backups, changes, export, keys, lifecycle, local, plans, programs, rescue, scopes
 from sharedlogkv.cli.options.command import Command, Parser, UsageError
-from sharedlogkv.cli.options.local import add_local_commands
+from sharedlogkv.cli.records import Arguments, Handler, Invocation, Needs
 from sharedlogkv.commit import add_version_option
-from sharedlogkv.inputs.store_access import name_variable, read_store_access
+from sharedlogkv.inputs.store_access import DEFAULT_HOST, DEFAULT_PORT, name_variable, read_store_access
 
 DEFAULT_TIMEOUT_SECONDS: Final = 20.0
 """One attempt gets a third of this. A replica's write timeout is shorter, so the replica's error arrives in time."""
-
-STATUS_TIMEOUT_SECONDS: Final = 5.0
 
 KUBECTL_OPTIONS: Final = {
     "context": "the context of the kubeconfig file",
@@ -39,6 +37,7 @@ _CREDENTIAL_FILES: Final = {
     "cert_file": "PEM file with a client certificate",
     "key_file": "PEM file with the key of the client certificate",
 }
+_LIST_STORES: Final = Handler("plugin.store_list:show_stores", Needs.EVENT_LOOP)
 _EXIT_STATUSES: Final = (
     "Exit statuses: 0 success, 1 other error, 2 wrong usage, 3 key or lease not found, 4 condition failed, "
     "5 access denied, 6 unavailable, 7 outcome of a write unknown, 8 history gone, 9 lock not acquired in time, "
@@ -46,12 +45,8 @@ _EXIT_STATUSES: Final = (
 )
 
 
-def parse_arguments(words: Sequence[str], environ: Mapping[str, str], *, is_plugin: bool) -> argparse.Namespace:
-    """Return the arguments. `command` is the name of the command, such as `get` or `lease grant`.
-
-    If `kubectl slkv` gets no name of a store, `store` is None, and `command` is the command or an empty text.
-
-    `connection_words` are the options that a suggested command needs to reach the same store as the same user.
+def parse_arguments(words: Sequence[str], environ: Mapping[str, str], *, is_plugin: bool) -> Invocation:
+    """Return the record of the command that the words name. `--help` and wrong arguments raise SystemExit.
 
     `kubectl slkv` ignores the environment variables, because they may hold the credentials of another store.
     """
@@ -67,61 +62,48 @@ def parse_arguments(words: Sequence[str], environ: Mapping[str, str], *, is_plug
     arguments = _parse_without_store(words, defaults) if is_plugin else None
     if arguments is None:
         arguments = parser.parse_args(words, argparse.Namespace(**defaults))
-        _finish(arguments, words)
-    has_common_options = any(getattr(arguments, name) != value for name, value in defaults.items())
-    if arguments.command == "serve" and has_common_options:
-        parser.error("`serve` takes only the options of `serve --help`; the others are for connecting to a store")
-    if arguments.command == "check-kafka":
-        parser.error("`check-kafka` has its own options, which must follow it")
-    given = (name for name, default in connection.items() if getattr(arguments, name) != default)
-    arguments.connection_words = [f"--{name.replace('_', '-')}={getattr(arguments, name)}" for name in given]
-    if arguments.timeout_seconds is None:
-        is_probe = arguments.command == "status" and not is_plugin
-        arguments.timeout_seconds = STATUS_TIMEOUT_SECONDS if is_probe else DEFAULT_TIMEOUT_SECONDS
-    return arguments
-
-
-def _finish(arguments: argparse.Namespace, words: Sequence[str]) -> None:
-    commands = (*COMMANDS.values(), *lifecycle.COMMANDS)
-    if (command := next((each for each in commands if each.name == arguments.command), None)) is None:
-        return
+    values = vars(arguments)
+    arguments.kubectl_words = list_kubectl_words(values)
+    given = (name for name, default in connection.items() if values[name] != default)
+    arguments.connection_words = [f"--{name.replace('_', '-')}={values[name]}" for name in given]
+    command: Command = arguments.definition
     try:
         scopes.finish(arguments)
         if command.finish is not None:
             command.finish(arguments, words)
     except UsageError as error:
         arguments.parser.error(str(error))
+    arguments.timeout_seconds = arguments.timeout_seconds or DEFAULT_TIMEOUT_SECONDS
+    return command.record.select({"command": command.name, "handler": command.handler, **values})
+
+
+def list_kubectl_words(values: Mapping[str, object]) -> list[str]:
+    """Return the user's options for kubectl, without the namespace."""
+    return [f"--{option}={value}" for option in KUBECTL_OPTIONS if (value := values.get(option))]
 
 
 def _parse_without_store(words: Sequence[str], defaults: Mapping[str, object]) -> argparse.Namespace | None:
     """Return the arguments of `kubectl slkv` if they are only common options and a command. Otherwise return None."""
     arguments, rest = _build_common_options(is_plugin=True).parse_known_args(words, argparse.Namespace(**defaults))
-    arguments.command, arguments.store = " ".join(rest), None
-    names = ["", *(command.name for command in _list_commands(is_plugin=True) if command.takes_store)]
-    return arguments if arguments.command in names else None
+    arguments.definition = Command(" ".join(rest), "list the stores", _LIST_STORES)
+    names = ["", *(command.name for command in list_commands(is_plugin=True) if command.takes_store)]
+    return arguments if arguments.definition.name in names else None
 
 
-def _list_commands(*, is_plugin: bool) -> list[Command]:
-    if not is_plugin:
-        return [*COMMANDS.values(), Command("status", "show whether each URL serves")]
-    console = Command("console", "serve the store's web console on this machine until Ctrl-C", add_options=_add_console)
-    status = Command("status", "show the store's state, and what to do")
-    return [*COMMANDS.values(), status, *lifecycle.COMMANDS, console, rescue.COMMAND]
+def list_commands(*, is_plugin: bool) -> list[Command]:
+    """Return all commands of `slkv` or of `kubectl slkv`."""
+    return [*COMMANDS.values(), *((*lifecycle.COMMANDS, rescue.COMMAND) if is_plugin else local.COMMANDS)]
 
 
 def _select_commands(words: Sequence[str], *, is_plugin: bool) -> list[Command]:
     """Return the commands that the parser needs for these words. Building all would slow down each start."""
-    commands = _list_commands(is_plugin=is_plugin)
+    commands = list_commands(is_plugin=is_plugin)
     return [command for command in commands if command.name in words[:1]] or commands
-
-
-def _add_console(command: Parser) -> None:
-    command.add_argument("--port", type=types.parse_port, default=0, help=f"port on {serve.HOST} (default: a free one)")
 
 
 def build_whole_parser(*, is_plugin: bool) -> Parser:
     """Return the parser with all commands, for the completion and the reference."""
-    return _build_parser(_list_commands(is_plugin=is_plugin), is_plugin=is_plugin)
+    return _build_parser(list_commands(is_plugin=is_plugin), is_plugin=is_plugin)
 
 
 def _build_parser(selected: Sequence[Command], *, is_plugin: bool) -> Parser:
@@ -144,15 +126,14 @@ def _build_parser(selected: Sequence[Command], *, is_plugin: bool) -> Parser:
             lease = commands.add_parser("lease", help="grant, renew, show and revoke leases", parents=[common])
             leases = lease.add_subparsers(title="commands", metavar="COMMAND", required=True, prog=lease.prog)
         _add_command(leases if is_lease_command else commands, command, common)
-    if not is_plugin:
-        add_local_commands(commands)
     return parser
 
 
 def _add_command(group: Any, command: Command, common: Parser) -> None:
     word, summary = command.name.rpartition(" ")[2], command.summary
-    parser = group.add_parser(word, help=summary, description=summary, parents=[common], is_plugin=common.is_plugin)
-    parser.set_defaults(command=command.name, parser=parser)
+    parents = [common] if issubclass(command.record, Arguments) else []
+    parser = group.add_parser(word, help=summary, description=summary, parents=parents, is_plugin=common.is_plugin)
+    parser.set_defaults(definition=command, parser=parser)
     if common.is_plugin and command.takes_store:
         parser.add_argument("store", metavar="STORE", type=types.parse_store, help="the resource: NAME or slkv/NAME")
     if command.add_options is not None:
@@ -174,7 +155,7 @@ def _build_common_options(*, is_plugin: bool) -> Parser:
         for option, summary in KUBECTL_OPTIONS.items():
             add(f"--{option}", help=summary)
     else:
-        summary = f"the store's URL, or several with commas (default: $SLKV_URL, or {serve.HOST}:{serve.DEFAULT_PORT})"
+        summary = f"the store's URL, or several with commas (default: $SLKV_URL, or {DEFAULT_HOST}:{DEFAULT_PORT})"
         add("--url", help=summary)
     for name, summary in _CREDENTIAL_FILES.items():
         option, variable = name.replace("_", "-"), name_variable(name)

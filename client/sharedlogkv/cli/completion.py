@@ -2,18 +2,16 @@
 
 import argparse
 from collections.abc import Mapping
-from typing import Final
 
+from sharedlogkv.cli.options.local import CompletionArguments
 from sharedlogkv.cli.terminal import streams
 
-SHELLS: Final = ("bash", "zsh", "fish")
 
-
-def show_completion_script(shell: str) -> None:
+def show_completion_script(arguments: CompletionArguments) -> None:
     """Print the script that sets up the completion of `slkv` in a shell."""
     import argcomplete  # noqa: PLC0415 -- other commands need not wait for it
 
-    streams.write(argcomplete.shellcode(["slkv"], shell=shell).encode())
+    streams.write(argcomplete.shellcode(["slkv"], shell=arguments.shell).encode())
 
 
 def is_asked(environ: Mapping[str, str]) -> bool:

@@ -1,6 +1,5 @@
 """The address and the credentials of a store, and the exit status for each error of the client."""
 
-import argparse
 import functools
 import re
 from collections.abc import Callable, Mapping, Sequence
@@ -10,10 +9,11 @@ from typing import Final
 
 from sharedlogkv import client
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.records import Arguments
 from sharedlogkv.cli.serve import require_local_store
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.inputs.saved import parse_token
-from sharedlogkv.inputs.store_access import follow_token_file, read_store_access
+from sharedlogkv.inputs.store_access import follow_token_file
 
 _UTC_TIME: Final = re.compile(r"\b2\d{3}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z")
 _STATUSES: Final[Mapping[type[client.StoreError], ExitStatus]] = {
@@ -63,17 +63,14 @@ class Connection:
             raise CommandFailed(str(error), ExitStatus.USAGE) from error
 
 
-def parse_connection(arguments: argparse.Namespace, environ: Mapping[str, str]) -> Connection:
-    """Return the connection of `slkv`. It reads the Python client's variables, and an option overrides its variable."""
-    files = {name: getattr(arguments, name) for name in ("token_file", "ca_file", "cert_file", "key_file")}
-    access = read_store_access(environ)._replace(url=arguments.url, **files)
+def parse_connection(arguments: Arguments, environ: Mapping[str, str]) -> Connection:
+    """Return the connection of `slkv`."""
+    access = arguments.read_access(environ)
     try:
         urls, token = access.list_urls(), access.choose_token(_TokenFile().read)
     except ValueError as error:
         raise CommandFailed(str(error), ExitStatus.USAGE) from error
-    if given_urls := getattr(arguments, "store_urls", None):
-        urls = given_urls
-    elif access.url is None:
+    if access.url is None:
         urls = [require_local_store()]
     return Connection(
         urls, token, access.ca_file, access.cert_file, access.key_file, arguments.timeout_seconds, ca=access.ca

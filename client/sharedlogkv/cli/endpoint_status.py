@@ -2,11 +2,11 @@
 
 import asyncio
 import dataclasses
-from argparse import Namespace
 from typing import Any, Final
 
 from sharedlogkv.cli.connection import Connection, translate_error
 from sharedlogkv.cli.errors import CommandFailed
+from sharedlogkv.cli.records import Arguments
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import format_lag, format_table
 from sharedlogkv.client import StoreError
@@ -16,7 +16,7 @@ UNUSED_PREFIX: Final = b"\xff\xff\xff\xff"
 """A prefix that is unlikely to have keys. Listing it transfers no values, and needs `read` on any one prefix."""
 
 
-async def show_endpoints(connection: Connection, arguments: Namespace) -> None:
+async def show_endpoints(connection: Connection, arguments: Arguments) -> None:
     """Print a row for each URL.
 
     Raises:

@@ -1,19 +1,22 @@
 """The commands that read and write keys. Each takes an open client and its arguments, and prints its result."""
 
-from argparse import Namespace
+import os
 from datetime import UTC, datetime
+from functools import partial
 
 from sharedlogkv.cli import results
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.options.keys import DeleteArguments, ListArguments, PutArguments, TransactionArguments
 from sharedlogkv.cli.points import describe_point
 from sharedlogkv.cli.reads import read_with_consistency, require_revision
 from sharedlogkv.cli.results import show
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.progress_bar import show_progress
+from sharedlogkv.cli.transaction_input import parse_transaction
 from sharedlogkv.client import Delete, Forbidden, HistoryGone, Refused, ResultsLost, Snapshot, Store
 
 
-async def get(store: Store, arguments: Namespace) -> None:
+async def get(store: Store, arguments: ListArguments) -> None:
     """Run `slkv get`."""
     scope, when = arguments.scope, "does not exist"
     if arguments.at is None and arguments.output != "json":
@@ -36,11 +39,11 @@ async def get(store: Store, arguments: Namespace) -> None:
         streams.write(item.value)
 
 
-async def put(store: Store, arguments: Namespace) -> None:
+async def put(store: Store, arguments: PutArguments) -> None:
     """Run `slkv put`."""
     written = await store.put(
         arguments.key,
-        arguments.value,
+        _read_value(arguments.value),
         if_version=arguments.if_version,
         lease=arguments.lease,
         ttl_seconds=arguments.ttl_seconds,
@@ -49,7 +52,17 @@ async def put(store: Store, arguments: Namespace) -> None:
     show(arguments, [results.format_version(written.revision, written.lease)], document)
 
 
-async def delete(store: Store, arguments: Namespace) -> None:
+def _read_value(given: bytes | None) -> bytes:
+    if given is None:
+        return streams.read_input(None, what="the value")
+    if given == b"-" and streams.has_redirected_input():
+        streams.note("the value is the character '-'; to store standard input, leave out VALUE")
+    elif given.startswith(b"@") and os.path.isfile(given[1:]):  # noqa: PTH113 -- `Path` can raise
+        streams.note(f"the value is the text '{os.fsdecode(given)}'; to store the file, use `put KEY < FILE`")
+    return given
+
+
+async def delete(store: Store, arguments: DeleteArguments) -> None:
     """Run `slkv del`."""
     scope, count = arguments.scope, None
     if arguments.in_parts:
@@ -84,7 +97,7 @@ async def _delete_atomically(store: Store, prefix: bytes) -> tuple[int | None, i
         return None, done.revision
 
 
-async def list_keys(store: Store, arguments: Namespace) -> None:
+async def list_keys(store: Store, arguments: ListArguments) -> None:
     """Run `slkv ls`."""
     snapshot = await _read_snapshot(store, arguments)
     if arguments.output == "json":
@@ -99,15 +112,15 @@ async def list_keys(store: Store, arguments: Namespace) -> None:
         streams.note(arguments.scope.describe_no_match(f"{bounds} {_describe_at(arguments, snapshot)}".strip()))
 
 
-async def _read_snapshot(store: Store, arguments: Namespace) -> Snapshot:
+async def _read_snapshot(store: Store, arguments: ListArguments) -> Snapshot:
     """Return the keys that `get` or `ls` shows. A moment or a forgotten revision needs the log."""
     scope, at = arguments.scope, arguments.at
     if not isinstance(at, datetime):
-        bounds = {"start": arguments.start, "end": scope.end or arguments.end, "limit": arguments.limit, "revision": at}
+        read = partial(store.list, scope.name, start=arguments.start, end=scope.end or arguments.end, revision=at)
         await require_revision(store, arguments.consistency, at)
         try:
             return await read_with_consistency(
-                arguments.consistency, lambda level: store.list(scope.name, consistency=level, **bounds)
+                arguments.consistency, lambda level: read(limit=arguments.limit, consistency=level)
             )
         except HistoryGone:
             if at is None:
@@ -117,16 +130,16 @@ async def _read_snapshot(store: Store, arguments: Namespace) -> Snapshot:
     return await read_past_snapshot(store, arguments)
 
 
-def _describe_at(arguments: Namespace, snapshot: Snapshot) -> str:
+def _describe_at(arguments: ListArguments, snapshot: Snapshot) -> str:
     at = arguments.at
     return "" if at is None else f"at {describe_point(at, snapshot.revision, now=datetime.now(UTC))}"
 
 
-async def run_transaction(store: Store, arguments: Namespace) -> None:
+async def run_transaction(store: Store, arguments: TransactionArguments) -> None:
     """Run `slkv txn`."""
-    request = arguments.transaction
+    request = parse_transaction(streams.read_input(arguments.file, what="the transaction"))
     done = await store.transaction(if_=request.if_, then=request.then, else_=request.else_)
-    operations = request.then if done.succeeded else request.else_
+    operations = request.then if done.succeeded else request.else_ or ()
     lines = [f"{'then' if done.succeeded else 'else'} ran, revision {done.revision}"]
     document: dict[str, object] = {"succeeded": done.succeeded, "revision": done.revision, "results": None}
     try:

@@ -6,16 +6,16 @@ value. In every other case it does nothing, and the usual path retries, or expla
 
 import http.client
 import os
-from argparse import Namespace
 from collections.abc import Mapping, Sequence
 from typing import Final
 from urllib.parse import quote, urlsplit
 
+from sharedlogkv.cli.options.keys import ListArguments
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.inputs.addresses import complete_store_url
 from sharedlogkv.inputs.files import create_client_context, read_file
 from sharedlogkv.inputs.saved import parse_token
-from sharedlogkv.inputs.store_access import StoreAccess, read_store_access
+from sharedlogkv.inputs.store_access import StoreAccess
 from sharedlogkv.inputs.typed import parse_path
 
 TIMEOUT_SECONDS: Final = 1.0
@@ -24,13 +24,12 @@ TIMEOUT_SECONDS: Final = 1.0
 _OPTIONS: Final = ("--url", "--token-file", "--ca-file")
 
 
-def try_plain_get(words: Sequence[str], arguments: Namespace, environ: Mapping[str, str]) -> bool:
+def try_plain_get(words: Sequence[str], arguments: ListArguments, environ: Mapping[str, str]) -> bool:
     """Print the value and return True, if the command is `get` into a pipe or a file, and the first attempt works."""
     has_other_option = any(word.startswith("-") and word.partition("=")[0] not in _OPTIONS for word in words)
     if has_other_option or streams.is_terminal():
         return False
-    given = {"url": arguments.url, "token_file": arguments.token_file, "ca_file": arguments.ca_file}
-    access = read_store_access(environ)._replace(**given)
+    access = arguments.read_access(environ)
     files = [parse_path(path) for path in (access.token_file, access.ca_file) if path is not None]
     if access.ca or access.cert_file or access.key_file or not all(map(os.path.isfile, files)):  # a pipe is read once
         return False

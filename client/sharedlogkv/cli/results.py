@@ -1,11 +1,11 @@
 """Formats the results of commands: `format_*` returns text for people, and `build_*` returns the HTTP API's JSON."""
 
-from argparse import Namespace
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Final
 
 from sharedlogkv.cli.excerpts import format_values, format_visibly
 from sharedlogkv.cli.points import format_local, format_moment
+from sharedlogkv.cli.records import Arguments
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import escape_bytes, escape_text, format_count, format_size, format_table, shorten
 from sharedlogkv.client import Change, Event, Get, Item, LeaseStatus, Operation, OperationResult, Put
@@ -17,7 +17,7 @@ VALUE_CHARACTERS: Final = 60
 MERGED_REVISIONS: Final = "the topic's compaction lag is short, so a revision may stand for several changes"
 
 
-def show(arguments: Namespace, lines: Iterable[str], document: object) -> None:
+def show(arguments: Arguments, lines: Iterable[str], document: object) -> None:
     """Print a result as lines, or as a document with `--output json`."""
     if arguments.output == "json":
         streams.write_json(document)

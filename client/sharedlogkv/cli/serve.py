@@ -5,11 +5,11 @@ import errno
 import os
 import shlex
 import socket
-from collections.abc import Sequence
 from functools import partial
 from typing import Final, Literal
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.options.local import DEFAULT_ETCD_PORT, ServeArguments
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import escape_text
 from sharedlogkv.inputs import store_access
@@ -17,25 +17,21 @@ from sharedlogkv.inputs.addresses import is_loopback
 
 HOST: Final = store_access.DEFAULT_HOST
 DEFAULT_PORT: Final = store_access.DEFAULT_PORT
-DEFAULT_ETCD_PORT: Final = 2379
-NO_PORT: Final = "none"
-DEFAULT_LOG: Final = "default.slkv"
 
 
-def serve(
-    *, host: str = HOST, port: int, etcd_port: int | Literal["none"] | None, log: str, options: Sequence[str] = ()
-) -> None:
-    """Run the store until SIGINT or SIGTERM. Without `etcd_port`, etcd's API gets its default port if that is free.
-
-    `options` are further options of the replica.
+def serve(arguments: ServeArguments) -> None:
+    """Run the store until SIGINT or SIGTERM. Without `--etcd-port`, etcd's API gets its default port if that is free.
 
     Raises:
         CommandFailed: the host, a given port or the log can't be used.
     """
+    host, log = arguments.host, arguments.log
+    options = [] if arguments.max_txn_ops is None else [f"--max-txn-ops={arguments.max_txn_ops}"]
+    options += ["--etcd-user-management=true"] if arguments.etcd_user_management else []
     # The ports open before the slow imports. So a command that follows `slkv serve &` waits instead of failing.
     with contextlib.ExitStack() as stack:
-        listener = stack.enter_context(_listen(host, port, "--port"))
-        etcd_listener, etcd_advice = _listen_for_etcd(listener.getsockname()[0], etcd_port)
+        listener = stack.enter_context(_listen(host, arguments.port, "--port"))
+        etcd_listener, etcd_advice = _listen_for_etcd(listener.getsockname()[0], arguments.etcd_port)
         if etcd_listener is not None:
             stack.enter_context(etcd_listener)
         from sharedlogkv_replica import local_store  # noqa: PLC0415 -- missing if only the client is installed
@@ -90,7 +86,7 @@ def _format_local_address(host: str, port: int) -> str:
 
 def _listen_for_etcd(host: str, port: int | Literal["none"] | None) -> tuple[socket.socket | None, str]:
     """Return the socket for etcd's API if there is one, and a line for the user."""
-    if port == NO_PORT:
+    if port == "none":
         return None, "etcd's API is off."
     try:
         listener = _listen(host, DEFAULT_ETCD_PORT if port is None else port, "--etcd-port")

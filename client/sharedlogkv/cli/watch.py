@@ -1,9 +1,9 @@
 """The command `watch`."""
 
-from argparse import Namespace
 from datetime import datetime
 
 from sharedlogkv.cli import results
+from sharedlogkv.cli.options.changes import WatchArguments
 from sharedlogkv.cli.past.changes import open_changes
 from sharedlogkv.cli.past.watches import open_watch, recall_revision
 from sharedlogkv.cli.reads import has_key, require_revision
@@ -12,7 +12,7 @@ from sharedlogkv.cli.terminal import streams
 from sharedlogkv.client import Consistency, Store
 
 
-async def watch(store: Store, arguments: Namespace) -> None:
+async def watch(store: Store, arguments: WatchArguments) -> None:
     """Run `slkv watch`."""
     scope, after, consistency = arguments.scope, arguments.after, arguments.consistency
     if isinstance(after, datetime):

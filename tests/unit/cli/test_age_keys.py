@@ -1,12 +1,12 @@
 """The keys of encrypted backups, as people save and mistake them."""
 
 import sys
-from argparse import Namespace
 
 import pytest
 
 from sharedlogkv.cli.backup.age_keys import NO_KEYS, derive_recipient, generate_identity, read_age_keys
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.options.age import AgeArguments
 
 PRIVATE, OTHER = generate_identity(), generate_identity()
 PUBLIC = derive_recipient(PRIVATE)
@@ -35,7 +35,7 @@ MISTAKES = {
 def test_key_files_may_be_saved_by_any_editor(tmp_path, encoding, form):
     for name, key in ("public", PUBLIC), ("private", PRIVATE):
         (tmp_path / name).write_bytes(form.format(key, public=PUBLIC).encode(encoding))
-    keys = read_age_keys(Namespace(recipients_files=[f"{tmp_path}/public"], identity_files=[f"{tmp_path}/private"]))
+    keys = read_age_keys(AgeArguments(recipients_files=[f"{tmp_path}/public"], identity_files=[f"{tmp_path}/private"]))
     assert (keys.recipients, keys.identities) == ((PUBLIC,), (PRIVATE,))
     assert PRIVATE not in repr(keys)
 
@@ -47,13 +47,13 @@ def test_a_mistake_is_explained_without_quoting_a_private_key(tmp_path, mistake)
         (tmp_path / "file").write_bytes(given)
         given = str(tmp_path / "file")
     with pytest.raises(CommandFailed, match=expected) as raised:
-        read_age_keys(Namespace(**{option: [given]}, location="-"))
+        read_age_keys(AgeArguments(**{option: [given]}), location="-")
     assert raised.value.status is ExitStatus.USAGE
     assert PRIVATE[20:40] not in str(raised.value)
 
 
 def test_a_mounted_secret_gives_the_private_keys_of_all_entries(tmp_path):
-    arguments = Namespace(identity_files=[str(tmp_path)])
+    arguments = AgeArguments(identity_files=[str(tmp_path)])
     (tmp_path / "..data").mkdir()
     with pytest.raises(CommandFailed, match="has no private key"):
         read_age_keys(arguments)
@@ -65,6 +65,6 @@ def test_a_mounted_secret_gives_the_private_keys_of_all_entries(tmp_path):
 
 def test_only_keys_need_the_library(monkeypatch):
     monkeypatch.setitem(sys.modules, "pyrage", None)
-    assert read_age_keys(Namespace(recipients=None)) == NO_KEYS
+    assert read_age_keys(AgeArguments(recipients=None)) == NO_KEYS
     with pytest.raises(CommandFailed, match="pip install pyrage"):
-        read_age_keys(Namespace(recipients=[PUBLIC]))
+        read_age_keys(AgeArguments(recipients=[PUBLIC]))

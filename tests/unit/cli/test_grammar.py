@@ -1,12 +1,8 @@
 """All commands take a key or a prefix in the same ways."""
 
-import re
-from pathlib import Path
-
 import pytest
 
-from sharedlogkv.cli import dispatch
-from sharedlogkv.cli.arguments import COMMANDS, parse_arguments
+from sharedlogkv.cli.arguments import parse_arguments
 from sharedlogkv.cli.scope import ALL_KEYS, Scope, as_folder
 
 WITH_SCOPE = ["get", "del", "ls", "watch", "history", "diff --from 1", "undo --to 1"]
@@ -86,10 +82,3 @@ def test_no_part_of_a_moment_passes_for_a_key(moment, capsys):
 def test_a_name_that_matches_no_key_may_be_meant_as_a_prefix():
     assert Scope(b"app", is_prefix=False).describe_no_match().endswith("add --prefix")
     assert Scope(b"app", is_prefix=True).describe_no_match() == "no key begins with 'app'"
-
-
-def test_each_function_that_is_loaded_by_name_exists():
-    names = re.findall(r'load\("([\w.]+:\w+)"\)', Path(dispatch.__file__).read_text())
-    assert len(names) > 5
-    for name in [*names, *(command.function for command in COMMANDS.values() if command.function)]:
-        assert callable(dispatch.load(name))

@@ -120,8 +120,9 @@ def test_endless_input_is_refused(capsys) -> None:
 @pytest.mark.parametrize("key", [bytes(range(256)), rb"\x00", "\0é\x9b\u202e\U000e0001".encode()])
 def test_a_key_that_is_printed_can_be_passed_with_escaped(key: bytes) -> None:
     printed = escape_bytes(key)
-    for command in ("get", "put", "del", "watch", "history"):
-        assert parse_arguments([command, "--escaped", printed], URL, is_plugin=False).key == key
+    assert parse_arguments(["put", "--escaped", printed], URL, is_plugin=False).key == key
+    for command in ("get", "del", "watch", "history"):
+        assert parse_arguments([command, "--escaped", printed], URL, is_plugin=False).scope.name == key
     listing = parse_arguments(["ls", printed, "--start", printed, "--end", printed, "--escaped"], URL, is_plugin=False)
     assert listing.scope.name == listing.start == listing.end == key
 

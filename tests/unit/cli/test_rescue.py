@@ -11,7 +11,6 @@ from sharedlogkv.cli.errors import CommandFailed
 from sharedlogkv.cli.plugin.rescue.encryption import STAYS_PLAIN
 from sharedlogkv.cli.plugin.rescue.files import find_file
 from sharedlogkv.cli.plugin.rescue.observation import list_gaps, refuse_risks
-from sharedlogkv.cli.plugin.rescue.options import RescueOptions
 from sharedlogkv.cli.plugin.rescue.patches import apply_patch
 from sharedlogkv.cli.plugin.rescue.plan import (
     build_plan,
@@ -112,7 +111,7 @@ def test_a_rescue_that_cannot_work_is_refused_before_any_change(progress, found,
 def test_an_interrupted_rescue_keeps_its_changes_and_can_take_them_back():
     before = build_progress(writeMode="Leaderless", kafka={"bootstrapServers": "old:9092", "sasl": {"user": "a"}})
     words = ["rescue", "orders", "--bootstrap-servers=new:9092", '--patch={"kafka":{"sasl":null,"tls":{}}}']
-    first = plan(before, observe(replica()), RescueOptions.parse(parse_arguments(words, {}, is_plugin=True)).changes)
+    first = plan(before, observe(replica()), parse_arguments(words, {}, is_plugin=True).changes)
     spec = apply_patch(before.manifest["spec"], first.changes)
     assert spec == {"writeMode": "Leader", "kafka": {"bootstrapServers": "new:9092", "tls": {}}}
     interrupted = build_progress(replace(REQUEST, changes=first.changes, undo=first.undo), **spec)

@@ -5,7 +5,6 @@ No message quotes a text that was given as a key, because it may be a private on
 
 import os
 import re
-from argparse import Namespace
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -13,6 +12,7 @@ from typing import Any, Final
 
 from sharedlogkv.cli.backup.storage import STANDARD_STREAM, LocalStorage
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.options.age import AgeArguments
 from sharedlogkv.inputs.files import UnusableFile, read_file
 from sharedlogkv.inputs.saved import parse_text, to_utf8
 from sharedlogkv.inputs.typed import parse_path
@@ -58,22 +58,21 @@ def import_pyrage() -> Any:
     return pyrage
 
 
-def read_age_keys(arguments: Namespace) -> AgeKeys:
-    """Return the keys that the options name. Call it once, because a file may be a pipe. Raises `CommandFailed`."""
-    given = {name: value for name, value in vars(arguments).items() if value}
-    recipients = parse_recipients(given.get("recipients", ()), source="--recipient")
-    for path in given.get("recipients_files", ()):
+def read_age_keys(arguments: AgeArguments, *, location: str = "") -> AgeKeys:
+    """Return the keys that the options name for a backup at `location`. Call it once: a file may be a pipe."""
+    recipients = parse_recipients(arguments.recipients or (), source="--recipient")
+    for path in arguments.recipients_files or ():
         recipients += parse_recipients([_decode(_read_key_file(path, "--recipients-file"), path)], source=path)
-    if "clone_key" in given:
-        recipients += tuple(map(derive_recipient, _provide_identities(str(parse_path(given["clone_key"]).absolute()))))
-    if recipients and "plaintext" in given:
+    if arguments.clone_key:
+        recipients += tuple(map(derive_recipient, _provide_identities(str(parse_path(arguments.clone_key).absolute()))))
+    if recipients and arguments.plaintext:
         raise _refuse("--plaintext asks for a plain backup, and a recipient for an encrypted one; leave out one")
     identities: tuple[str, ...] = ()
-    for path in given.get("identity_files", ()):
-        if path == STANDARD_STREAM == given.get("location", given.get("source")):
+    for path in arguments.identity_files or ():
+        if path == STANDARD_STREAM == location:
             raise _refuse("standard input can't have both the backup and --identity; name a file for one")
         identities += _read_identities(path)
-    return AgeKeys(tuple(dict.fromkeys(recipients)), identities, allows_plain="plaintext" in given)
+    return AgeKeys(tuple(dict.fromkeys(recipients)), identities, allows_plain=arguments.plaintext)
 
 
 def parse_recipients(texts: Iterable[str], *, source: str) -> tuple[str, ...]:

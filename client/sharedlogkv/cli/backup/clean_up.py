@@ -4,7 +4,6 @@ Nothing here fails the command. The backup is good, and a Job that failed would 
 """
 
 import contextlib
-from argparse import Namespace
 from dataclasses import replace
 
 from sharedlogkv.cli.backup.catalog import Backup, choose_backup
@@ -13,11 +12,12 @@ from sharedlogkv.cli.backup.header import NO_STORE
 from sharedlogkv.cli.backup.retention import select_expired
 from sharedlogkv.cli.backup.summary import Summary
 from sharedlogkv.cli.errors import CommandFailed
+from sharedlogkv.cli.options.backups import BackupArguments
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import format_count
 
 
-def clean_up(folder: Folder | None, summary: Summary, arguments: Namespace, *, problem: str) -> Summary:
+def clean_up(folder: Folder | None, summary: Summary, arguments: BackupArguments, *, problem: str) -> Summary:
     """Return the summary of the new backup with the deletions and the warnings.
 
     Args:
@@ -66,7 +66,7 @@ def _check_folder(folder: Folder, new: Backup) -> list[str]:
     return warnings
 
 
-def _find_doubt(summary: Summary, arguments: Namespace, problem: str) -> str:
+def _find_doubt(summary: Summary, arguments: BackupArguments, problem: str) -> str:
     """Return the reason to delete nothing; empty if there is none."""
     if arguments.keep_for is not None and arguments.keep_for.ambiguity:
         return f"--keep-for {arguments.keep_for.ambiguity}"
@@ -81,7 +81,7 @@ def _find_doubt(summary: Summary, arguments: Namespace, problem: str) -> str:
     return ""
 
 
-def _delete_expired(folder: Folder, new: Backup, arguments: Namespace) -> tuple[list[Backup], list[str]]:
+def _delete_expired(folder: Folder, new: Backup, arguments: BackupArguments) -> tuple[list[Backup], list[str]]:
     """Return the deleted backups, and the warnings."""
     storage, keep_seconds = folder.location.storage, arguments.keep_for and arguments.keep_for.seconds
     if keep_seconds is not None:

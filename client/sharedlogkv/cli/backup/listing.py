@@ -1,17 +1,17 @@
 """The command `backups`: lists the backups of a folder."""
 
-from argparse import Namespace
 from typing import Any
 
 from sharedlogkv.cli.backup.catalog import UNKNOWN_STORE, Backup, group_by_store
 from sharedlogkv.cli.backup.folder import read_folder
 from sharedlogkv.cli.backup.locations import parse_location
 from sharedlogkv.cli.errors import CommandFailed
+from sharedlogkv.cli.options.backups import ListingArguments
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import format_count, format_size, format_table
 
 
-def list_backups(arguments: Namespace) -> None:
+def list_backups(arguments: ListingArguments) -> None:
     """Run `slkv backups`. The backups of a store stand together, the oldest first."""
     location = parse_location(arguments.folder.rstrip("/") + "/", timeout_seconds=arguments.timeout_seconds)
     folder = read_folder(location)

@@ -8,7 +8,6 @@ import os
 import re
 import secrets
 import time
-from argparse import Namespace
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -23,6 +22,7 @@ from sharedlogkv.cli.backup.storage import STANDARD_STREAM
 from sharedlogkv.cli.backup.summary import Summary, check_result_file, show_result
 from sharedlogkv.cli.backup.target import Target
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.options.backups import LocationArguments, RestoreArguments
 from sharedlogkv.cli.origins import split_origins
 from sharedlogkv.cli.points import format_moment
 from sharedlogkv.cli.results import format_key
@@ -58,9 +58,9 @@ class _Verified(NamedTuple):
         return _Verified(summary, hashlib.sha256(self.checksum.encode()).hexdigest(), has_root=False)
 
 
-def verify_backup(arguments: Namespace) -> None:
+def verify_backup(arguments: LocationArguments) -> None:
     """Run `slkv backup --verify` and `slkv restore --verify`."""
-    keys, source = read_age_keys(arguments), _parse_source(arguments)
+    keys, source = read_age_keys(arguments, location=arguments.location), _parse_source(arguments)
     location = (
         read_folder(source).choose(store=arguments.of_store, before=arguments.before)
         if source.is_folder
@@ -75,9 +75,9 @@ def verify_file(backup: Location, *, keys: AgeKeys = NO_KEYS) -> Summary:
         return _verify(file, backup.text, keys).summary
 
 
-async def restore_backup(store: Store, arguments: Namespace) -> None:
+async def restore_backup(store: Store, arguments: RestoreArguments) -> None:
     """Run `slkv restore`."""
-    keys = read_age_keys(arguments)
+    keys = read_age_keys(arguments, location=arguments.location)
     source = None if arguments.cancel else _parse_source(arguments)
     target = await Target.ask(store.transport)
     if source is None:
@@ -134,7 +134,7 @@ async def restore_file(
     return replace(summary, warnings=run.list_warnings())
 
 
-def _parse_source(arguments: Namespace) -> Location:
+def _parse_source(arguments: LocationArguments) -> Location:
     check_result_file(arguments)
     chooses = arguments.of_store is not None or arguments.before is not None
     return parse_backup_source(
@@ -152,7 +152,7 @@ async def _cancel(transport: Transport) -> None:
     await run.finish(0)
 
 
-async def _start_empty(transport: Transport, target: Target, folder: str, arguments: Namespace) -> None:
+async def _start_empty(transport: Transport, target: Target, folder: str, arguments: LocationArguments) -> None:
     """Open a store that awaits a backup, because the folder has none."""
     if target.keys or target.restore_state == "Running":
         found = f"has {target.describe_content()}" if target.keys else "has begun to restore one"

@@ -3,7 +3,6 @@
 import contextlib
 import re
 import secrets
-from argparse import Namespace
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -22,6 +21,7 @@ from sharedlogkv.cli.backup.replicas import Connect, ask_summary, list_connectio
 from sharedlogkv.cli.backup.summary import Summary, check_result_file
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.migration.target import MARKER_KEY
+from sharedlogkv.cli.options.backups import BackupArguments
 from sharedlogkv.cli.origins import Page
 from sharedlogkv.cli.past.log_state import open_log_state
 from sharedlogkv.cli.past.states import ListedState, Present, read_pages, recall_refused
@@ -50,7 +50,7 @@ class _Content(NamedTuple):
     leases: AsyncIterator[list[Json]]
 
 
-async def save_backup(store: Store, arguments: Namespace) -> None:
+async def save_backup(store: Store, arguments: BackupArguments) -> None:
     """Run `slkv backup`."""
     if arguments.consistency == "eventual":
         await save_best_replica(list_connections(store.transport), arguments)
@@ -74,7 +74,7 @@ async def save_backup(store: Store, arguments: Namespace) -> None:
     summary.show("saved", arguments, is_output_taken=target.is_standard_output)
 
 
-async def save_best_replica(connections: Sequence[Connect], arguments: Namespace) -> None:
+async def save_best_replica(connections: Sequence[Connect], arguments: BackupArguments) -> None:
     """Run `slkv backup --consistency eventual` with the replicas that these connections reach."""
     keys, target = read_age_keys(arguments), _parse_target(arguments)
     folder = read_folder_if_allowed(target) if target.is_folder else None
@@ -153,7 +153,7 @@ async def _note_unfinished_copy(transport: Transport) -> None:
         streams.note("warning: `import-etcd` has not finished in this store, so the backup lacks keys of that etcd")
 
 
-def _parse_target(arguments: Namespace) -> Location:
+def _parse_target(arguments: BackupArguments) -> Location:
     check_result_file(arguments)
     has_retention = arguments.keep_count is not None or arguments.keep_for is not None
     target = parse_location(arguments.location, timeout_seconds=arguments.timeout_seconds, expects_folder=has_retention)

@@ -1,7 +1,6 @@
 """The result of `backup`, `restore` and `--verify`."""
 
 import json
-from argparse import Namespace
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
@@ -9,6 +8,7 @@ from typing import Any, Final
 from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.backup.storage import LocalStorage
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.options.backups import LocationArguments
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import escape_text, format_count, format_size, shorten
 from sharedlogkv.inputs.typed import parse_path
@@ -38,7 +38,7 @@ class Summary:
     deleted: int = 0
     warnings: Sequence[str] = ()
 
-    def show(self, verb: str, arguments: Namespace, *, is_output_taken: bool = False) -> None:
+    def show(self, verb: str, arguments: LocationArguments, *, is_output_taken: bool = False) -> None:
         """Print the summary, and write it to `--result-file`. If the backup takes the output, it becomes a note."""
         header, keys, leases = self.header, self.totals["items"], self.totals["leases"]
         document: dict[str, Any] = {"location": self.location, "revision": header.revision, "time": header.time}
@@ -70,7 +70,9 @@ class Summary:
         return [f"the backup lacks the store's {content} from etcd's API: {accounts.missing_because}"]
 
 
-def show_result(document: Mapping[str, Any], line: str, arguments: Namespace, *, is_output_taken: bool = False) -> None:
+def show_result(
+    document: Mapping[str, Any], line: str, arguments: LocationArguments, *, is_output_taken: bool = False
+) -> None:
     """Print a result as `line` or as `document`, and write the document to `--result-file`."""
     if is_output_taken:
         streams.note(line)
@@ -86,7 +88,7 @@ def show_result(document: Mapping[str, Any], line: str, arguments: Namespace, *,
             raise CommandFailed(f"can't write {arguments.result_file}: {error.strerror}") from error
 
 
-def check_result_file(arguments: Namespace) -> None:
+def check_result_file(arguments: LocationArguments) -> None:
     """Raise `CommandFailed` if `--result-file` would replace a file that is no earlier result."""
     path, beginning = arguments.result_file, b'{"location"'
     if path is None or path.startswith("/dev/"):

@@ -1,7 +1,6 @@
 """Connects to etcd and to the store, runs the copy, and prints its result."""
 
 import os
-from argparse import Namespace
 from typing import Final
 
 from sharedlogkv.cli.connection import Connection
@@ -10,6 +9,7 @@ from sharedlogkv.cli.migration import snapshot_file
 from sharedlogkv.cli.migration.copier import Summary, copy_all
 from sharedlogkv.cli.migration.gateway import Gateway, Login, open_gateway
 from sharedlogkv.cli.migration.target import EtcdTarget, StoreTarget
+from sharedlogkv.cli.options.backups import MigrationArguments
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import format_count
 from sharedlogkv.inputs.saved import parse_password
@@ -17,7 +17,7 @@ from sharedlogkv.inputs.saved import parse_password
 _STORE_MEMBER_NAME: Final = "sharedlogkv"
 
 
-async def migrate(store_connection: Connection, arguments: Namespace) -> None:
+async def migrate(store_connection: Connection, arguments: MigrationArguments) -> None:
     """Run `import-etcd` or `export-etcd`. `store_connection` leads to the store's etcd port."""
     if path := next(filter(os.path.isfile, arguments.etcd_urls), None):
         raise CommandFailed(f"{path} is a file, and no URL; {snapshot_file.REMEDY}", ExitStatus.USAGE)
@@ -33,7 +33,7 @@ async def migrate(store_connection: Connection, arguments: Namespace) -> None:
     _show(summary, source.name, target.gateway.name, as_json=arguments.output == "json")
 
 
-def _read_login(arguments: Namespace) -> Login | None:
+def _read_login(arguments: MigrationArguments) -> Login | None:
     user, path = arguments.etcd_user, arguments.etcd_password_file
     if user is None and path is None:
         return None

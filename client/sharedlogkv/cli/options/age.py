@@ -1,11 +1,23 @@
 """The options of encrypted backups. They have the names of age's own, and `backup/age_keys.py` reads them."""
 
+from collections.abc import Sequence
 from typing import Any, Final
 
 from sharedlogkv.cli import argument_types as types
 from sharedlogkv.cli.options.command import Parser
+from sharedlogkv.cli.records import Record
 
 _FILES: Final[dict[str, Any]] = {"metavar": "FILE", "action": "append", "type": types.parse_location}
+
+
+class AgeArguments(Record):
+    """The keys of age, as the options name them."""
+
+    recipients: Sequence[str] | None = None
+    recipients_files: Sequence[str] | None = None
+    clone_key: str | None = None
+    plaintext: bool = False
+    identity_files: Sequence[str] | None = None
 
 
 def add_recipients(command: Parser) -> None:

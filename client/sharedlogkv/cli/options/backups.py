@@ -3,14 +3,14 @@
 import argparse
 from collections.abc import Sequence
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, Literal
 
 from sharedlogkv.cli import argument_types as types
-from sharedlogkv.cli.options.age import add_identities, add_recipients
+from sharedlogkv.cli.options.age import AgeArguments, add_identities, add_recipients
 from sharedlogkv.cli.options.command import Command, Parser, UsageError
 from sharedlogkv.cli.options.scopes import POINT, POINT_FORMS
-
-MIGRATION_COMMANDS: Final = ("import-etcd", "export-etcd")
+from sharedlogkv.cli.points import Point
+from sharedlogkv.cli.records import Arguments, Handler, Needs
 
 _LOCATIONS: Final = "a file, `-` for a pipe, s3://BUCKET/KEY, or a folder that ends with /"
 _ENCRYPTION_OPTIONS: Final = {
@@ -35,6 +35,26 @@ _LOCATION_OPTIONS: Final = {
 }
 
 
+class LocationArguments(Arguments, AgeArguments):
+    """The arguments that `backup` and `restore` share. `location` is empty if none is given."""
+
+    location: str
+    of_store: str | None
+    before: Point | None
+    result_file: str | None
+    allow_empty: bool = False
+
+
+class BackupArguments(LocationArguments):
+    """The arguments of `backup`."""
+
+    at: Point | None
+    consistency: Literal["eventual", "linearizable"] | None
+    keep_count: int | None
+    keep_for: types.KeepFor | None
+    replace: bool
+
+
 def _add_backup(command: Parser) -> None:
     add = command.add_argument
     summary = _LOCATIONS + (" (default: let the operator take a backup as in spec.backup)" if command.is_plugin else "")
@@ -49,8 +69,14 @@ def _add_backup(command: Parser) -> None:
     add_recipients(command)
     summary = "for the operator's clones: encrypt to this identity, which is created if missing"
     add("--clone-key", metavar="FILE", type=types.parse_location, help=summary)
-    command.set_defaults(allow_empty=False)
     _add_backup_results(command)
+
+
+class RestoreArguments(LocationArguments):
+    """The arguments of `restore`."""
+
+    cancel: bool
+    no_users: bool
 
 
 def _add_restore(command: Parser) -> None:
@@ -73,25 +99,53 @@ def _add_backup_results(command: Parser) -> None:
     command.add_argument("--result-file", metavar="FILE", help="also write the result to this file, as JSON")
 
 
-def _check_backup(arguments: argparse.Namespace, _words: Sequence[str]) -> None:
+def _finish_location(arguments: argparse.Namespace, _words: Sequence[str]) -> None:
     if arguments.location is None:
         for option, name in _LOCATION_OPTIONS.items():
-            if getattr(arguments, name, None) not in (None, False):
+            if vars(arguments).get(name) not in (None, False):
                 raise UsageError(f"{option} needs the location of a backup")
-    if arguments.command == "backup" and arguments.consistency == "eventual" and arguments.at is not None:
+        arguments.location = ""
+    if arguments.verify:
+        arguments.handler = Handler("backup.restore:verify_backup", Needs.NOTHING)
+
+
+def _finish_backup(arguments: argparse.Namespace, words: Sequence[str]) -> None:
+    _finish_location(arguments, words)
+    if arguments.consistency == "eventual" and arguments.at is not None:
         raise UsageError("--consistency eventual saves a replica's present state; leave it out, or --at")
-    chooses_backup = arguments.of_store is not None or arguments.before is not None
-    if arguments.command == "backup" and chooses_backup and not arguments.verify:
+    if arguments.verify:
+        for option, name in _ENCRYPTION_OPTIONS.items():
+            if vars(arguments)[name]:
+                raise UsageError(f"{option} is for a new backup; --verify decrypts with --identity")
+    elif arguments.of_store is not None or arguments.before is not None:
         raise UsageError("--store and --before choose an existing backup; use them with `restore` or --verify")
-    if arguments.command == "backup" and arguments.identity_files and not arguments.verify:
+    elif arguments.identity_files:
         raise UsageError("--identity decrypts an existing backup; add --verify, or encrypt with --recipient")
-    for option, name in _ENCRYPTION_OPTIONS.items():
-        if arguments.verify and getattr(arguments, name, None):
-            raise UsageError(f"{option} is for a new backup; --verify decrypts with --identity")
+    elif not arguments.location:
+        arguments.handler = Handler("plugin.backup:request_backup", Needs.EVENT_LOOP)
+    elif arguments.parser.is_plugin and arguments.consistency == "eventual":
+        arguments.handler = Handler("plugin.eventual_backup:save_best_pod", Needs.EVENT_LOOP)
+
+
+class ListingArguments(Arguments):
+    """The arguments of `backups`."""
+
+    folder: str
 
 
 def _add_folder(command: Parser) -> None:
     command.add_argument("folder", metavar="FOLDER", type=types.parse_location, help="a path, or s3://BUCKET/FOLDER/")
+
+
+class MigrationArguments(Arguments):
+    """The arguments of `import-etcd` and `export-etcd`."""
+
+    etcd_urls: Sequence[str]
+    etcd_ca_file: str | None
+    etcd_cert_file: str | None
+    etcd_key_file: str | None
+    etcd_user: str | None
+    etcd_password_file: str | None
 
 
 def _add_migration(command: Parser, *, etcd_option: str, store_option: str) -> None:
@@ -107,22 +161,50 @@ def _add_migration(command: Parser, *, etcd_option: str, store_option: str) -> N
     add("--etcd-password-file", metavar="FILE", help="file with the password of that user")
 
 
+def _finish_migration(arguments: argparse.Namespace, _words: Sequence[str]) -> None:
+    if not arguments.parser.is_plugin:
+        arguments.url = ",".join(arguments.store_urls)
+
+
 COMMANDS: Final = (
     Command(
-        "backup", "save all keys and leases of one revision", "backup.save:save_backup", _add_backup, _check_backup
+        "backup",
+        "save all keys and leases of one revision",
+        Handler("backup.save:save_backup"),
+        BackupArguments,
+        _add_backup,
+        _finish_backup,
     ),
     Command(
-        "restore", "load a backup into an empty store", "backup.restore:restore_backup", _add_restore, _check_backup
+        "restore",
+        "load a backup into an empty store",
+        Handler("backup.restore:restore_backup"),
+        RestoreArguments,
+        _add_restore,
+        _finish_location,
     ),
-    Command("backups", "list the backups in a folder; needs no store", add_options=_add_folder, takes_store=False),
+    Command(
+        "backups",
+        "list the backups in a folder; needs no store",
+        Handler("backup.listing:list_backups", Needs.NOTHING),
+        ListingArguments,
+        _add_folder,
+        takes_store=False,
+    ),
     Command(
         "import-etcd",
         "copy the keys, leases and users of an etcd into an empty store",
-        add_options=partial(_add_migration, etcd_option="--from", store_option="--to"),
+        Handler("migration.command:migrate", Needs.ETCD_CONNECTION),
+        MigrationArguments,
+        partial(_add_migration, etcd_option="--from", store_option="--to"),
+        _finish_migration,
     ),
     Command(
         "export-etcd",
         "copy the keys, leases and users of a store into an empty etcd",
-        add_options=partial(_add_migration, etcd_option="--to", store_option="--from"),
+        Handler("migration.command:migrate", Needs.ETCD_CONNECTION),
+        MigrationArguments,
+        partial(_add_migration, etcd_option="--to", store_option="--from"),
+        _finish_migration,
     ),
 )

@@ -7,8 +7,11 @@ from typing import Final
 from sharedlogkv.cli import argument_types as types
 from sharedlogkv.cli.options import scopes
 from sharedlogkv.cli.options.command import Command, Parser, UsageError
-from sharedlogkv.cli.options.keys import add_consistency
+from sharedlogkv.cli.options.keys import ReadArguments, add_consistency
 from sharedlogkv.cli.options.scopes import POINT, POINT_FORMS
+from sharedlogkv.cli.points import Point
+from sharedlogkv.cli.records import Arguments, Handler
+from sharedlogkv.cli.scope import Scope
 
 
 def _add_changes(command: Parser) -> None:
@@ -16,6 +19,15 @@ def _add_changes(command: Parser) -> None:
     scopes.let_store_follow_prefix(command)
     command.add_argument("--from", dest="after", **POINT, help=f"only the changes after this point: {POINT_FORMS}")
     add_consistency(command)
+
+
+class HistoryArguments(ReadArguments):
+    """The arguments of `history`."""
+
+    after: Point | None
+    until: Point | None
+    user: str | None
+    limit: int | None
 
 
 def _add_history(command: Parser) -> None:
@@ -32,10 +44,26 @@ def _finish_history(arguments: argparse.Namespace, _words: Sequence[str]) -> Non
         raise UsageError("--from is later than --to; swap them")
 
 
+class WatchArguments(ReadArguments):
+    """The arguments of `watch`."""
+
+    after: Point | None
+    previous: bool
+    count: int | None
+
+
 def _add_watch(command: Parser) -> None:
     _add_changes(command)
     command.add_argument("--previous", action="store_true", help="also print the value before each change")
     command.add_argument("--count", metavar="N", type=types.parse_positive, help="end after N revisions with changes")
+
+
+class DiffArguments(Arguments):
+    """The arguments of `diff`."""
+
+    scope: Scope
+    first: Point
+    second: Point | None
 
 
 def _add_diff(command: Parser) -> None:
@@ -45,7 +73,20 @@ def _add_diff(command: Parser) -> None:
 
 
 COMMANDS: Final = (
-    Command("watch", "print changes as they happen", "watch:watch", _add_watch),
-    Command("history", "show who changed keys, and when", "past.history:show_history", _add_history, _finish_history),
-    Command("diff", "show how keys differ between two moments or revisions", "past.diff:show_diff", _add_diff),
+    Command("watch", "print changes as they happen", Handler("watch:watch"), WatchArguments, _add_watch),
+    Command(
+        "history",
+        "show who changed keys, and when",
+        Handler("past.history:show_history"),
+        HistoryArguments,
+        _add_history,
+        _finish_history,
+    ),
+    Command(
+        "diff",
+        "show how keys differ between two moments or revisions",
+        Handler("past.diff:show_diff"),
+        DiffArguments,
+        _add_diff,
+    ),
 )

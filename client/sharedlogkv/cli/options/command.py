@@ -5,6 +5,7 @@ import re
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple, NoReturn
 
+from sharedlogkv.cli.records import Arguments, Handler, Invocation
 from sharedlogkv.cli.terminal.text import escape_text
 
 
@@ -68,8 +69,8 @@ class Command(NamedTuple):
     Attributes:
         name: such as `get` or `lease grant`.
         summary: one line for `--help`.
-        function: `MODULE:FUNCTION` below `sharedlogkv.cli`, which is imported only if the command runs. It is a
-            coroutine function that takes an open `Store` and the arguments. None if `dispatch.py` has a rule instead.
+        handler: carries it out. For another mode such as `--verify`, `finish` sets `arguments.handler`.
+        record: the type of the arguments that the handler gets. With `Arguments`, it has the common options.
         add_options: adds the command's own arguments to its parser.
         finish: checks and completes the parsed arguments, and may raise `UsageError`. It also gets the typed words.
         takes_store: False if the command has no argument STORE in `kubectl slkv`.
@@ -77,7 +78,8 @@ class Command(NamedTuple):
 
     name: str
     summary: str
-    function: str | None = None
+    handler: Handler
+    record: type[Invocation] = Arguments
     add_options: Callable[[Parser], None] | None = None
     finish: Callable[[argparse.Namespace, Sequence[str]], None] | None = None
     takes_store: bool = True

@@ -6,6 +6,20 @@ from sharedlogkv.cli import argument_types as types
 from sharedlogkv.cli.options import scopes
 from sharedlogkv.cli.options.command import Command, Parser
 from sharedlogkv.cli.options.sources import EXPORT_FORMATS
+from sharedlogkv.cli.points import Point
+from sharedlogkv.cli.records import Arguments, Handler
+
+
+class ExportArguments(Arguments):
+    """The arguments of `export`."""
+
+    target: str
+    prefix: bytes | None
+    format: str | None
+    at: Point | None
+    prune: bool
+    yes: bool
+    dry_run: bool
 
 
 def _add_export(command: Parser) -> None:
@@ -26,6 +40,10 @@ def _add_export(command: Parser) -> None:
 
 COMMANDS: Final = (
     Command(
-        "export", "write the keys of a prefix to a folder or a file", "transfer.export_command:run_export", _add_export
+        "export",
+        "write the keys of a prefix to a folder or a file",
+        Handler("transfer.export_command:run_export"),
+        ExportArguments,
+        _add_export,
     ),
 )

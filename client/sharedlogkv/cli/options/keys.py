@@ -3,17 +3,37 @@
 import argparse
 import os
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, Literal
 
 from sharedlogkv.cli import argument_types as types
 from sharedlogkv.cli.options import scopes
 from sharedlogkv.cli.options.command import Command, Parser, UsageError
+from sharedlogkv.cli.points import Point
+from sharedlogkv.cli.records import Arguments, Handler
+from sharedlogkv.cli.scope import Scope
+
+
+class ReadArguments(Arguments):
+    """The arguments of all commands that read a key or a prefix."""
+
+    scope: Scope
+    consistency: Literal["eventual", "bounded", "linearizable"] | None
 
 
 def add_consistency(command: Parser) -> None:
     """Add the option of all commands that read."""
     summary = "default: linearizable, or the store's default if it is read-only"
     command.add_argument("--consistency", **types.one_of("eventual", "bounded", "linearizable"), help=summary)
+
+
+class ListArguments(ReadArguments):
+    """The arguments of `get` and `ls`."""
+
+    at: Point | None
+    start: bytes | None = None
+    end: bytes | None = None
+    limit: int | None = None
+    keys_only: bool = False
 
 
 def _add_read(command: Parser) -> None:
@@ -25,14 +45,23 @@ def _add_read(command: Parser) -> None:
 def _add_get(command: Parser) -> None:
     scopes.add_scope(command, summary="the key; with --prefix, `get` lists the keys as `ls` does")
     _add_read(command)
-    command.set_defaults(start=None, end=None, limit=None, keys_only=False)
 
 
 def _finish_get(arguments: argparse.Namespace, _words: Sequence[str]) -> None:
     if arguments.key is None and arguments.prefix is None:
         raise UsageError("name a KEY")
     if arguments.scope.is_prefix:
-        arguments.command = "ls"
+        arguments.handler = Handler("keys:list_keys")
+
+
+class PutArguments(Arguments):
+    """The arguments of `put`."""
+
+    key: bytes
+    value: bytes | None
+    if_version: int | None
+    ttl_seconds: int | None
+    lease: str | None
 
 
 def _add_put(command: Parser) -> None:
@@ -45,6 +74,14 @@ def _add_put(command: Parser) -> None:
     summary = "delete the key after this time: 90, 1h30m"
     add("--ttl", dest="ttl_seconds", metavar="TTL", type=types.parse_ttl, help=summary)
     add("--lease", metavar="ID", help="delete the key when this lease ends")
+
+
+class DeleteArguments(Arguments):
+    """The arguments of `del`."""
+
+    scope: Scope
+    if_version: int | None
+    in_parts: bool
 
 
 def _add_del(command: Parser) -> None:
@@ -75,13 +112,32 @@ def _add_ls(command: Parser) -> None:
     _add_read(command)
 
 
+class TransactionArguments(Arguments):
+    """The arguments of `txn`."""
+
+    file: str | None
+
+
 def _add_txn(command: Parser) -> None:
     summary = 'JSON with "if", "then" and "else", as for POST /v1/txn (default: standard input)'
     command.add_argument("file", metavar="FILE", nargs="?", help=summary)
 
 
+class GrantArguments(Arguments):
+    """The arguments of `lease grant`."""
+
+    ttl_seconds: int
+
+
 def _add_ttl(command: Parser) -> None:
     command.add_argument("ttl_seconds", metavar="TTL", type=types.parse_ttl, help="time to live: 90, 1h30m")
+
+
+class LeaseArguments(Arguments):
+    """The arguments of a command about one lease."""
+
+    lease: str
+    once: bool = False
 
 
 def _add_lease_id(command: Parser) -> None:
@@ -94,14 +150,30 @@ def _add_keepalive(command: Parser) -> None:
 
 
 COMMANDS: Final = (
-    Command("get", "print the value of a key", "keys:get", _add_get, _finish_get),
-    Command("put", "write a value", "keys:put", _add_put),
-    Command("del", "delete a key, or all keys with a prefix", "keys:delete", _add_del, _finish_del),
-    Command("ls", "list keys and values", "keys:list_keys", _add_ls),
-    Command("txn", "run a transaction", "keys:run_transaction", _add_txn),
-    Command("lease grant", "create a lease, and print its id", "leases:grant", _add_ttl),
-    Command("lease keepalive", "renew a lease until the command is stopped", "leases:keep_alive", _add_keepalive),
-    Command("lease show", "print the remaining time and the keys of a lease", "leases:describe", _add_lease_id),
-    Command("lease revoke", "end a lease, and delete its keys", "leases:revoke", _add_lease_id),
-    Command("lease ls", "list your leases", "leases:list_leases"),
+    Command("get", "print the value of a key", Handler("keys:get"), ListArguments, _add_get, _finish_get),
+    Command("put", "write a value", Handler("keys:put"), PutArguments, _add_put),
+    Command(
+        "del", "delete a key, or all keys with a prefix", Handler("keys:delete"), DeleteArguments, _add_del, _finish_del
+    ),
+    Command("ls", "list keys and values", Handler("keys:list_keys"), ListArguments, _add_ls),
+    Command("txn", "run a transaction", Handler("keys:run_transaction"), TransactionArguments, _add_txn),
+    Command("lease grant", "create a lease, and print its id", Handler("leases:grant"), GrantArguments, _add_ttl),
+    Command(
+        "lease keepalive",
+        "renew a lease until the command is stopped",
+        Handler("leases:keep_alive"),
+        LeaseArguments,
+        _add_keepalive,
+    ),
+    Command(
+        "lease show",
+        "print the remaining time and the keys of a lease",
+        Handler("leases:describe"),
+        LeaseArguments,
+        _add_lease_id,
+    ),
+    Command(
+        "lease revoke", "end a lease, and delete its keys", Handler("leases:revoke"), LeaseArguments, _add_lease_id
+    ),
+    Command("lease ls", "list your leases", Handler("leases:list_leases")),
 )

@@ -7,6 +7,8 @@ from typing import Final
 
 from sharedlogkv.cli import argument_types as types
 from sharedlogkv.cli.options.command import Command, Parser
+from sharedlogkv.cli.records import Arguments, Handler, Needs
+from sharedlogkv.inputs.store_access import DEFAULT_HOST
 
 WAIT_SECONDS: Final = 600.0
 """The default progress deadline of a Deployment."""
@@ -35,6 +37,13 @@ def _parse_since(text: str) -> datetime:
     return moment
 
 
+class OperationArguments(Arguments):
+    """The arguments of `restart`, `suspend`, `resume` and `promote`."""
+
+    wait_seconds: float
+    pod: str | None = None
+
+
 def _add_wait(command: Parser) -> None:
     summary = "longest wait for the result; 0 only makes the request (default: --timeout if given, or 10m)"
     command.add_argument("--wait", dest="wait_seconds", metavar="DURATION", type=_parse_wait, help=summary)
@@ -51,6 +60,15 @@ def _add_promote(command: Parser) -> None:
     _add_wait(command)
 
 
+class LogsArguments(Arguments):
+    """The arguments of `logs`."""
+
+    tail: int | None
+    since: datetime | None
+    follow: bool
+    previous: bool
+
+
 def _add_logs(command: Parser) -> None:
     command.epilog = "Times are local. With `-o json`, each line is the replica's own JSON, with the member `pod`."
     add = command.add_argument
@@ -61,10 +79,26 @@ def _add_logs(command: Parser) -> None:
     add("-p", "--previous", action="store_true", help="show the logs from before each container's last restart")
 
 
+class ConsoleArguments(Arguments):
+    """The arguments of `console`."""
+
+    port: int
+
+
+def _add_console(command: Parser) -> None:
+    summary = f"port on {DEFAULT_HOST} (default: a free one)"
+    command.add_argument("--port", type=types.parse_port, default=0, help=summary)
+
+
+_LOGS: Final = Handler("plugin.logs.command:show_logs", Needs.EVENT_LOOP), LogsArguments
+_OPERATION: Final = Handler("plugin.lifecycle.command:run_operation", Needs.EVENT_LOOP), OperationArguments
+_CONSOLE: Final = Handler("plugin.console:serve_console", Needs.EVENT_LOOP), ConsoleArguments
 COMMANDS: Final = (
-    Command("logs", "show the logs of all replicas in the order of time", add_options=_add_logs),
-    Command("restart", "replace all pods in a rolling update", add_options=_add_wait, finish=_finish_wait),
-    Command("suspend", "stop all replicas, and keep the topic", add_options=_add_wait, finish=_finish_wait),
-    Command("resume", "start the replicas of a suspended store", add_options=_add_wait, finish=_finish_wait),
-    Command("promote", "make another replica the leader", add_options=_add_promote, finish=_finish_wait),
+    Command("status", "show the store's state, and what to do", Handler("plugin.status:show_store", Needs.EVENT_LOOP)),
+    Command("logs", "show the logs of all replicas in the order of time", *_LOGS, _add_logs),
+    Command("restart", "replace all pods in a rolling update", *_OPERATION, _add_wait, _finish_wait),
+    Command("suspend", "stop all replicas, and keep the topic", *_OPERATION, _add_wait, _finish_wait),
+    Command("resume", "start the replicas of a suspended store", *_OPERATION, _add_wait, _finish_wait),
+    Command("promote", "make another replica the leader", *_OPERATION, _add_promote, _finish_wait),
+    Command("console", "serve the store's web console on this machine until Ctrl-C", *_CONSOLE, _add_console),
 )

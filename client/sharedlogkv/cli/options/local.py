@@ -1,11 +1,17 @@
-"""The commands of `slkv` that connect to no store, and so lack the common options."""
+"""The commands that only `slkv` has."""
 
 import argparse
 import re
-from typing import Any
+from collections.abc import Sequence
+from typing import Final, Literal
 
 from sharedlogkv.cli import argument_types as types
-from sharedlogkv.cli import completion, serve
+from sharedlogkv.cli.options.command import Command, Parser, UsageError
+from sharedlogkv.cli.records import Arguments, Handler, Invocation, Needs
+from sharedlogkv.inputs.store_access import DEFAULT_HOST, DEFAULT_PORT
+
+DEFAULT_ETCD_PORT: Final = 2379
+STATUS_TIMEOUT_SECONDS: Final = 5.0
 
 
 def _parse_host(text: str) -> str:
@@ -16,29 +22,69 @@ def _parse_host(text: str) -> str:
     return host
 
 
-def add_local_commands(commands: Any) -> None:
-    """Add the commands to the subparsers of `slkv`."""
-    summary = "run a store on this machine until Ctrl-C"
-    command = commands.add_parser("serve", help=summary, description=summary)
-    command.set_defaults(command="serve")
+class ServeArguments(Invocation):
+    """The arguments of `serve`."""
+
+    host: str
+    port: int
+    etcd_port: int | Literal["none"] | None
+    log: str
+    max_txn_ops: int | None
+    etcd_user_management: bool
+
+
+def _add_serve(command: Parser) -> None:
     summary = "address to listen on; 0.0.0.0 also serves other machines and containers (default: %(default)s)"
-    command.add_argument("--host", type=_parse_host, default=serve.HOST, help=summary)
+    command.add_argument("--host", type=_parse_host, default=DEFAULT_HOST, help=summary)
     summary = "0 picks a free port (default: %(default)s)"
-    command.add_argument("--port", type=types.parse_port, default=serve.DEFAULT_PORT, help=summary)
-    summary = f"port for etcd's clients, or `{serve.NO_PORT}` (default: {serve.DEFAULT_ETCD_PORT} if it is free)"
+    command.add_argument("--port", type=types.parse_port, default=DEFAULT_PORT, help=summary)
+    summary = f"port for etcd's clients, or `none` (default: {DEFAULT_ETCD_PORT} if it is free)"
     command.add_argument("--etcd-port", metavar="PORT", type=types.parse_optional_port, help=summary)
     summary = "file with the data, or `memory:` for no file (default: %(default)s)"
-    command.add_argument("--log", metavar="FILE", default=serve.DEFAULT_LOG, help=summary)
+    command.add_argument("--log", metavar="FILE", default="default.slkv", help=summary)
     summary = "limit of each list of comparisons or operations in a transaction of etcd's API (default: 128)"
     command.add_argument("--max-txn-ops", metavar="N", type=types.parse_positive, help=summary)
     command.add_argument("--etcd-user-management", action="store_true", help="allow users and roles through etcd's API")
 
-    # `__main__` runs it before this parser, which gets here only if other options come first.
-    command = commands.add_parser("check-kafka", help="check whether a Kafka can hold a store", add_help=False)
-    command.set_defaults(command="check-kafka")
+
+def _finish_serve(arguments: argparse.Namespace, _words: Sequence[str]) -> None:
+    if arguments.connection_words or arguments.timeout_seconds or arguments.output != "text":
+        raise UsageError("`serve` takes only the options of `serve --help`; the others are for connecting to a store")
+
+
+def _add_check_kafka(command: Parser) -> None:
     command.add_argument("words", nargs=argparse.REMAINDER)
 
-    summary = "print the script for a shell's completion"
-    command = commands.add_parser("completion", help=summary, description=f"{summary}: source <(slkv completion bash)")
-    command.set_defaults(command="completion")
-    command.add_argument("shell", **types.one_of(*completion.SHELLS))
+
+def _refuse_check_kafka(_arguments: argparse.Namespace, _words: Sequence[str]) -> None:
+    """`__main__.py` hands this command to the replica's package. It gets here only if other options come first."""
+    raise UsageError("`check-kafka` has its own options, which must follow it")
+
+
+class CompletionArguments(Invocation):
+    """The arguments of `completion`."""
+
+    shell: str
+
+
+def _add_completion(command: Parser) -> None:
+    command.description = f"{command.description}: source <(slkv completion bash)"
+    command.add_argument("shell", **types.one_of("bash", "zsh", "fish"))
+
+
+def _finish_status(arguments: argparse.Namespace, _words: Sequence[str]) -> None:
+    arguments.timeout_seconds = arguments.timeout_seconds or STATUS_TIMEOUT_SECONDS
+
+
+_STATUS: Final = Handler("endpoint_status:show_endpoints", Needs.CONNECTION), Arguments
+_SERVE: Final = Handler("serve:serve", Needs.NOTHING), ServeArguments
+_NO_HANDLER: Final = Handler("", Needs.NOTHING), Invocation
+_COMPLETION: Final = Handler("completion:show_completion_script", Needs.NOTHING), CompletionArguments
+COMMANDS: Final = (
+    Command("status", "show whether each URL serves", *_STATUS, finish=_finish_status),
+    Command("serve", "run a store on this machine until Ctrl-C", *_SERVE, _add_serve, _finish_serve),
+    Command(
+        "check-kafka", "check whether a Kafka can hold a store", *_NO_HANDLER, _add_check_kafka, _refuse_check_kafka
+    ),
+    Command("completion", "print the script for a shell's completion", *_COMPLETION, _add_completion),
+)

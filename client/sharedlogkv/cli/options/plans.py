@@ -8,6 +8,18 @@ from sharedlogkv.cli import argument_types as types
 from sharedlogkv.cli.options import scopes, sources
 from sharedlogkv.cli.options.command import Command, Parser, UsageError
 from sharedlogkv.cli.options.scopes import POINT, POINT_FORMS
+from sharedlogkv.cli.points import Point
+from sharedlogkv.cli.records import Arguments, Handler
+from sharedlogkv.cli.scope import Scope
+
+
+class PlanArguments(Arguments):
+    """The arguments that `import` and `undo` share."""
+
+    keys_only: bool
+    yes: bool
+    dry_run: bool
+    with_leases: bool
 
 
 def _add_plan(command: Parser) -> None:
@@ -15,6 +27,17 @@ def _add_plan(command: Parser) -> None:
     add = command.add_mutually_exclusive_group().add_argument
     add("-y", "--yes", action="store_true", help="carry out the plan without asking")
     add("--dry-run", action="store_true", help="only show the plan, with all its keys")
+
+
+class UndoArguments(PlanArguments):
+    """The arguments of `undo`."""
+
+    scope: Scope
+    to: Point | None
+    until: Point | None
+    user: str | None
+    revision: Point | None
+    allow_empty: bool
 
 
 def _add_undo(command: Parser) -> None:
@@ -45,6 +68,13 @@ def _finish_undo(arguments: argparse.Namespace, _words: Sequence[str]) -> None:
         raise UsageError("several keys need --to or --revision; `history` shows their changes")
 
 
+class ImportArguments(PlanArguments, sources.SourceArguments):
+    """The arguments of `import`. `prefix` is None with `--all`."""
+
+    prefix: bytes | None
+    prune: bool
+
+
 def _add_import(command: Parser) -> None:
     sources.add_source(command)
     scopes.add_prefix(command, summary="the keys go below it; `app` means `app/`")
@@ -64,14 +94,16 @@ COMMANDS: Final = (
     Command(
         "import",
         "load a folder, a file or a backup into a prefix; writes only what differs",
-        "transfer.import_command:run_import",
+        Handler("transfer.import_command:run_import"),
+        ImportArguments,
         _add_import,
         _finish_import,
     ),
     Command(
         "undo",
         "take back the changes of a key, a prefix, a revision or a user",
-        "undo.command:undo",
+        Handler("undo.command:undo"),
+        UndoArguments,
         _add_undo,
         _finish_undo,
     ),

@@ -4,11 +4,13 @@ import argparse
 import re
 import signal
 from collections.abc import Sequence
-from typing import Any, Final
+from pathlib import Path
+from typing import Any, Final, Literal
 
 from sharedlogkv.cli import argument_types as types
 from sharedlogkv.cli.options import scopes
 from sharedlogkv.cli.options.command import Command, Parser, UsageError
+from sharedlogkv.cli.records import Arguments, Handler
 from sharedlogkv.cli.scope import as_folder
 from sharedlogkv.inputs.typed import parse_path
 
@@ -23,6 +25,16 @@ _RUN_RULES: Final = (
     "The command does not start without its settings. Then it keeps the last usable ones while the store is away, a "
     "value can't be passed on, or the prefix has no keys. Signals reach it, and its exit status is that of slkv."
 )
+
+
+class LockArguments(Arguments):
+    """The arguments of `lock`."""
+
+    key: bytes
+    program: Sequence[str]
+    cron_seconds: float | None
+    wait_seconds: float | None
+    ttl_seconds: int
 
 
 def _add_lock(command: Parser) -> None:
@@ -52,6 +64,22 @@ def _parse_interval(text: str) -> float:
 
 def _finish_lock(arguments: argparse.Namespace, words: Sequence[str]) -> None:
     _find_program(arguments, words, is_required=arguments.cron_seconds is not None)
+
+
+class RunArguments(Arguments):
+    """The arguments of `run`."""
+
+    prefix: bytes
+    program: Sequence[str]
+    folder: Path | None
+    on_change: Literal["restart", "none"] | signal.Signals
+    pause_seconds: float
+    max_pause_seconds: float
+    grace_seconds: float
+    allowed: Sequence[str]
+    keep_case: bool
+    allow_empty: bool
+    pass_credentials: bool
 
 
 def _add_run(command: Parser) -> None:
@@ -134,9 +162,17 @@ COMMANDS: Final = (
     Command(
         "run",
         "run a command with the keys of a prefix as variables or files, and restart it when they change",
-        "run.command:run_with_settings",
+        Handler("run.command:run_with_settings"),
+        RunArguments,
         _add_run,
         _finish_run,
     ),
-    Command("lock", "run a command while holding a lock", "run.lock:run_with_lock", _add_lock, _finish_lock),
+    Command(
+        "lock",
+        "run a command while holding a lock",
+        Handler("run.lock:run_with_lock"),
+        LockArguments,
+        _add_lock,
+        _finish_lock,
+    ),
 )

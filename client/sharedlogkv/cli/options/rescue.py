@@ -3,10 +3,12 @@
 import argparse
 import json
 import re
+from collections.abc import Sequence
 from typing import Any, Final
 
 from sharedlogkv.cli import argument_types as types
 from sharedlogkv.cli.options.command import Command, Parser
+from sharedlogkv.cli.records import Arguments, Handler, Needs
 
 _PATCH_EXAMPLE: Final = '{"topic":{"replicationFactor":5}}'
 
@@ -39,6 +41,18 @@ def _parse_patch(text: str) -> dict[str, Any]:
     return patch
 
 
+class RescueArguments(Arguments):
+    """The arguments of `rescue`. `changes` is a merge patch for the spec, with the new topic and the new Kafka."""
+
+    changes: dict[str, Any]
+    file: str | None
+    allow_data_loss: bool
+    wait_seconds: float
+    yes: bool
+    dry_run: bool
+    cancel: bool
+
+
 def _add_options(command: Parser) -> None:
     add = command.add_argument
     add("--file", type=_parse_file, help="the new file for the data, or its folder (default: the current folder)")
@@ -57,4 +71,20 @@ def _add_options(command: Parser) -> None:
     add("--cancel", action="store_true", help="end a rescue that has not replaced the pods yet, and resume the writes")
 
 
-COMMAND: Final = Command("rescue", "save the replicas' data, and restore it into a new topic", add_options=_add_options)
+def _finish(arguments: argparse.Namespace, _words: Sequence[str]) -> None:
+    changes: dict[str, Any] = {"kafka": {}, "topic": {}} | (arguments.patch or {})
+    if arguments.topic:
+        changes["topic"]["name"] = arguments.topic
+    if arguments.bootstrap_servers:
+        changes["kafka"]["bootstrapServers"] = arguments.bootstrap_servers
+    arguments.changes = {section: values for section, values in changes.items() if values}
+
+
+COMMAND: Final = Command(
+    "rescue",
+    "save the replicas' data, and restore it into a new topic",
+    Handler("plugin.rescue.command:rescue_store", Needs.EVENT_LOOP),
+    RescueArguments,
+    _add_options,
+    _finish,
+)

@@ -4,12 +4,26 @@ import os
 from typing import Final
 
 from sharedlogkv.cli import argument_types as types
-from sharedlogkv.cli.options.age import add_identities
+from sharedlogkv.cli.options.age import AgeArguments, add_identities
 from sharedlogkv.cli.options.command import Parser
 from sharedlogkv.cli.options.scopes import POINT, POINT_FORMS
+from sharedlogkv.cli.points import Point
+from sharedlogkv.cli.records import Arguments
 
 EXPORT_FORMATS: Final = ("folder", "json", "env", "consul")
 IMPORT_FORMATS: Final = (*EXPORT_FORMATS, "backup")
+
+
+class SourceArguments(Arguments, AgeArguments):
+    """The source of an import."""
+
+    source: str
+    format: str | None
+    from_prefix: bytes | None
+    keep_objects: bool
+    drop_leases: bool
+    of_store: str | None
+    before: Point | None
 
 
 def add_source(command: Parser) -> None:

@@ -2,10 +2,10 @@
 
 import collections
 import contextlib
-from argparse import Namespace
 from datetime import UTC, datetime
 
 from sharedlogkv.cli import results
+from sharedlogkv.cli.options.changes import DiffArguments
 from sharedlogkv.cli.past.changes import Changes, open_changes
 from sharedlogkv.cli.past.differences import CountedState, Difference, Kind, compare_states
 from sharedlogkv.cli.past.states import open_states
@@ -16,7 +16,7 @@ from sharedlogkv.cli.terminal import streams
 from sharedlogkv.client import Change, Item, Store
 
 
-async def show_diff(store: Store, arguments: Namespace) -> None:
+async def show_diff(store: Store, arguments: DiffArguments) -> None:
     """Run `slkv diff`."""
     counts, scope = collections.Counter[Kind](), await widen_folder(store, arguments.scope)
     async with contextlib.AsyncExitStack() as stack:

@@ -2,7 +2,6 @@
 
 import itertools
 import json
-from argparse import Namespace
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 from typing import Final
@@ -10,6 +9,7 @@ from typing import Final
 from sharedlogkv.cli import results
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.excerpts import format_values, format_visibly
+from sharedlogkv.cli.options.changes import HistoryArguments
 from sharedlogkv.cli.past.changes import Changes, open_changes
 from sharedlogkv.cli.points import Point, describe_moment
 from sharedlogkv.cli.reads import has_key, widen_folder
@@ -23,7 +23,7 @@ _TITLES: Final = ("REVISION", "TIME", "USER", "EVENT", "KEY")
 _WRITE_CHARACTERS: Final = 64 << 10
 
 
-async def show_history(store: Store, arguments: Namespace) -> None:
+async def show_history(store: Store, arguments: HistoryArguments) -> None:
     """Run `slkv history`."""
     scope = await widen_folder(store, arguments.scope, arguments.consistency)
     async with open_changes(
@@ -99,7 +99,7 @@ def _format_value(changes: Changes, change: Change, event: Event) -> str:
     return texts[before is not None] + results.format_lease_suffix(event.item)
 
 
-async def _describe_none(store: Store, scope: Scope, arguments: Namespace, changes: Changes) -> str:
+async def _describe_none(store: Store, scope: Scope, arguments: HistoryArguments, changes: Changes) -> str:
     """Return the message that there is no change to show, and the likely reason."""
     if not changes.has_any and not await has_key(store, scope, arguments.consistency):
         return scope.describe_no_match("now, and no change was found" if scope.name else "")

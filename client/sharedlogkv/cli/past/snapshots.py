@@ -1,15 +1,15 @@
 """The keys that `get` and `ls` show at a point in the past."""
 
 import contextlib
-from argparse import Namespace
 from collections.abc import AsyncGenerator
 
+from sharedlogkv.cli.options.keys import ListArguments
 from sharedlogkv.cli.past.states import State, open_states
 from sharedlogkv.client import Item, Snapshot, Store
 from sharedlogkv.client.model import parse_item, to_bytes
 
 
-async def read_past_snapshot(store: Store, arguments: Namespace) -> Snapshot:
+async def read_past_snapshot(store: Store, arguments: ListArguments) -> Snapshot:
     """Return the keys that the arguments of `ls` select, at `arguments.at`. It reaches as far as an undo does."""
     items: list[Item] = []
     async with (

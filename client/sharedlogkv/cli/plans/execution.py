@@ -3,11 +3,11 @@
 import itertools
 import shlex
 import sys
-from argparse import Namespace
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.options.plans import PlanArguments
 from sharedlogkv.cli.past.differences import Difference
 from sharedlogkv.cli.plans.allowance import Allowance
 from sharedlogkv.cli.plans.plan import LEASE_REASONS, Plan
@@ -23,9 +23,9 @@ FIRST_REVISION: Final = 1
 """A leader's first write gets the revision after this one."""
 
 
-def format_undo(arguments: Namespace, scope: Scope, revision: int) -> str:
+def format_undo(arguments: PlanArguments, scope: Scope, revision: int) -> str:
     """Return the command that takes the keys of a scope back to a revision."""
-    words = ["kubectl", "slkv", "undo", arguments.store] if hasattr(arguments, "store") else ["slkv", "undo"]
+    words = ["kubectl", "slkv", "undo", arguments.store] if arguments.store else ["slkv", "undo"]
     words += arguments.connection_words
     name = escape_bytes(scope.name)
     if name.startswith("-"):
@@ -47,7 +47,7 @@ class Execution:
         revision: the revision that the plan has seen.
     """
 
-    def __init__(self, store: Store, plan: Plan, arguments: Namespace, allowance: Allowance, revision: int) -> None:
+    def __init__(self, store: Store, plan: Plan, arguments: PlanArguments, allowance: Allowance, revision: int) -> None:
         self._plan = plan
         self._arguments = arguments
         self._allowance = allowance

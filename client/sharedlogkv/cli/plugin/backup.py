@@ -4,13 +4,13 @@ import asyncio
 import json
 import re
 import secrets
-from argparse import Namespace
 from collections.abc import Sequence
 from typing import Final
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.discovery import RESOURCE, StoreResource, find_store
 from sharedlogkv.cli.plugin.kubectl import Kubectl, Manifest
+from sharedlogkv.cli.records import Arguments
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import escape_text, format_count, format_size
 
@@ -19,7 +19,7 @@ _STARTING_REASONS: Final = ("ContainerCreating", "PodInitializing", "ErrImagePul
 """A container that waits for another reason needs a person. A failed pull becomes `ImagePullBackOff`."""
 
 
-async def request_backup(arguments: Namespace) -> None:
+async def request_backup(arguments: Arguments) -> None:
     """Back up the store that the arguments name to its `spec.backup.destination`, and print the result."""
     store = await find_store(arguments)
     await _check_cron_job(store)

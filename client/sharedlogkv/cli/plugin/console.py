@@ -8,7 +8,6 @@ import asyncio
 import contextlib
 import functools
 import ssl
-from argparse import Namespace
 from typing import Final
 from urllib.parse import quote
 
@@ -16,6 +15,7 @@ from yarl import URL
 
 from sharedlogkv.cli.connection import Connection
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.options.lifecycle import ConsoleArguments
 from sharedlogkv.cli.plugin.discovery import connect, find_store
 from sharedlogkv.cli.plugin.kubectl import LOOPBACK
 from sharedlogkv.cli.terminal import streams
@@ -24,7 +24,7 @@ from sharedlogkv.client.store import build_tls_context
 _CHUNK_BYTES: Final = 64 << 10
 
 
-async def serve_console(arguments: Namespace) -> None:
+async def serve_console(arguments: ConsoleArguments) -> None:
     """Print the console's address, and pass its connections on to a replica until the command is stopped."""
     if arguments.cert_file is not None:
         message = "the console needs a token, because every local program could use the certificate; pass --token-file"

@@ -5,17 +5,15 @@ import base64
 import contextlib
 import dataclasses
 import tempfile
-from argparse import Namespace
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass, field
 from typing import Final
 
-from sharedlogkv.cli.arguments import KUBECTL_OPTIONS
 from sharedlogkv.cli.connection import Connection, build_token_reader
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
-from sharedlogkv.cli.options.backups import MIGRATION_COMMANDS
 from sharedlogkv.cli.plugin.kubectl import LOOPBACK, Kubectl, Manifest
 from sharedlogkv.cli.plugin.report import is_ready, is_running
+from sharedlogkv.cli.records import Arguments, ClusterArguments, Needs
 from sharedlogkv.client.transport import Transport
 from sharedlogkv.inputs.saved import to_utf8
 
@@ -66,7 +64,7 @@ class StoreResource:
 
     @contextlib.asynccontextmanager
     async def load_credentials(
-        self, arguments: Namespace, *, needs_token: bool = True, needs_ca: bool = True
+        self, arguments: Arguments, *, needs_token: bool = True, needs_ca: bool = True
     ) -> AsyncIterator[Credentials]:
         """Yield the credentials from the options, completed from the admin Secret. The token is not written to disk."""
         given = Credentials(build_token_reader(arguments.token_file), arguments.ca_file)
@@ -94,23 +92,18 @@ class StoreResource:
         return {entry: base64.b64decode(value) for entry, value in data.items()}
 
 
-def list_cluster_options(arguments: Namespace) -> list[str]:
-    """Return the user's options for kubectl, without the namespace."""
-    return [f"--{option}={value}" for option in KUBECTL_OPTIONS if (value := getattr(arguments, option))]
-
-
-def build_kubectl(arguments: Namespace) -> Kubectl:
+def build_kubectl(arguments: ClusterArguments) -> Kubectl:
     """Return a kubectl for the cluster and the namespace that the arguments name."""
     namespace = [f"--namespace={arguments.namespace}"] if arguments.namespace else []
-    return Kubectl([*list_cluster_options(arguments), *namespace], arguments.timeout_seconds)
+    return Kubectl([*arguments.kubectl_words, *namespace], arguments.timeout_seconds)
 
 
-def describe_namespace(arguments: Namespace) -> str:
+def describe_namespace(arguments: ClusterArguments) -> str:
     """Return the words for the namespace in a message."""
     return f"the namespace {arguments.namespace}" if arguments.namespace else "the current namespace"
 
 
-async def find_store(arguments: Namespace) -> StoreResource:
+async def find_store(arguments: ClusterArguments) -> StoreResource:
     """Return the store that the arguments name."""
     kubectl = build_kubectl(arguments)
     try:
@@ -122,12 +115,12 @@ async def find_store(arguments: Namespace) -> StoreResource:
         advice = "`kubectl get slkv --all-namespaces` lists the stores"
         raise CommandFailed(f"there is no store '{arguments.store}' in {where}; {advice}") from error
     # A long watch must stay in this namespace if the user changes the namespace of the context meanwhile.
-    options = [*list_cluster_options(arguments), f"--namespace={manifest['metadata']['namespace']}"]
+    options = [*arguments.kubectl_words, f"--namespace={manifest['metadata']['namespace']}"]
     return StoreResource(manifest, dataclasses.replace(kubectl, options=options))
 
 
 @contextlib.asynccontextmanager
-async def connect(arguments: Namespace) -> AsyncIterator[Connection]:
+async def connect(arguments: Arguments) -> AsyncIterator[Connection]:
     """Yield a connection to a ready replica, at the port that the command needs."""
     store = await find_store(arguments)
     async with connect_to_store(store, arguments) as connection:
@@ -135,9 +128,9 @@ async def connect(arguments: Namespace) -> AsyncIterator[Connection]:
 
 
 @contextlib.asynccontextmanager
-async def connect_to_store(store: StoreResource, arguments: Namespace) -> AsyncIterator[Connection]:
+async def connect_to_store(store: StoreResource, arguments: Arguments) -> AsyncIterator[Connection]:
     """Like `connect`, for a store that was found before."""
-    pod_port = ETCD_PORT if arguments.command in MIGRATION_COMMANDS else DATA_PORT
+    pod_port = ETCD_PORT if arguments.handler.needs is Needs.ETCD_CONNECTION else DATA_PORT
     if pod_port == ETCD_PORT and not store.manifest["spec"].get("etcd", {}).get("enabled"):
         raise CommandFailed(f"the store {store.name} has no etcd port; set spec.etcd.enabled to true")
     pod = await _choose_pod(store)
@@ -146,7 +139,7 @@ async def connect_to_store(store: StoreResource, arguments: Namespace) -> AsyncI
 
 
 @contextlib.asynccontextmanager
-async def connect_to_pod(store: StoreResource, arguments: Namespace, pod: str) -> AsyncIterator[Transport]:
+async def connect_to_pod(store: StoreResource, arguments: Arguments, pod: str) -> AsyncIterator[Transport]:
     """Yield a transport for reads that stays with the present process of one pod, which need not be Ready."""
     async with (
         _prepare_connection(store, arguments) as build,
@@ -157,7 +150,7 @@ async def connect_to_pod(store: StoreResource, arguments: Namespace, pod: str) -
 
 
 @contextlib.asynccontextmanager
-async def _prepare_connection(store: StoreResource, arguments: Namespace) -> AsyncIterator[Callable[[int], Connection]]:
+async def _prepare_connection(store: StoreResource, arguments: Arguments) -> AsyncIterator[Callable[[int], Connection]]:
     """Yield a function that returns the connection through a forwarded port."""
     spec = store.manifest["spec"]
     has_tls = spec.get("tls", {}).get("mode", "").lower() != "disabled"

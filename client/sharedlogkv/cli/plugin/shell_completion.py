@@ -6,9 +6,10 @@ import sys
 from collections.abc import Sequence
 from typing import Final
 
-from sharedlogkv.cli.arguments import KUBECTL_OPTIONS, build_whole_parser
+from sharedlogkv.cli.arguments import build_whole_parser, list_kubectl_words
 from sharedlogkv.cli.errors import CommandFailed, Signalled
 from sharedlogkv.cli.plugin.discovery import RESOURCE, build_kubectl, find_store
+from sharedlogkv.cli.records import ClusterArguments
 from sharedlogkv.cli.terminal import signals, streams
 from sharedlogkv.cli.terminal.event_loop import run_until_signalled
 
@@ -67,8 +68,8 @@ def _find_positional(parser: argparse.ArgumentParser, given: dict[str, str]) -> 
 
 
 async def _list_objects(kind: str, given: dict[str, str]) -> list[str]:
-    known = {name: given.get(name) for name in ("store", "namespace", *KUBECTL_OPTIONS)}
-    arguments = argparse.Namespace(**known, timeout_seconds=TIMEOUT_SECONDS)
+    known = {"kubectl_words": list_kubectl_words(given), "timeout_seconds": TIMEOUT_SECONDS}
+    arguments = ClusterArguments.select({**given, **known})
     if kind == "pod":
         return await (await find_store(arguments)).list_running_pods()
     return [store["metadata"]["name"] for store in (await build_kubectl(arguments).get(RESOURCE))["items"]]

@@ -3,25 +3,25 @@
 import asyncio
 import shutil
 import sys
-from argparse import Namespace
 from collections.abc import Awaitable, Sequence
 from datetime import UTC, datetime
 from typing import Final, TypeVar
 
 from sharedlogkv.cli.errors import CommandFailed
 from sharedlogkv.cli.plugin.admin_port import fetch_statuses
-from sharedlogkv.cli.plugin.discovery import StoreResource, find_store, list_cluster_options
+from sharedlogkv.cli.plugin.discovery import StoreResource, find_store
 from sharedlogkv.cli.plugin.kubectl import Manifest
 from sharedlogkv.cli.plugin.next_steps import choose_next_steps
 from sharedlogkv.cli.plugin.report import build_report, is_running
 from sharedlogkv.cli.plugin.screen import build_document, format_screen
+from sharedlogkv.cli.records import Arguments
 from sharedlogkv.cli.terminal import streams
 
 _DETAILS: Final = "Role, revision, lag and memory"
 _T = TypeVar("_T")
 
 
-async def show_store(arguments: Namespace) -> None:
+async def show_store(arguments: Arguments) -> None:
     """Print the state of the store that the arguments name."""
     store = await find_store(arguments)
     gaps: list[str] = []
@@ -39,7 +39,7 @@ async def show_store(arguments: Namespace) -> None:
     running = [pod["metadata"]["name"] for pod in pods or () if is_running(pod)]
     statuses = await read_part(_DETAILS, _fetch_statuses(store, running, arguments, gaps)) if running else None
     report = build_report(store.manifest, pods=pods, statuses=statuses or {}, events=events, gaps=sorted(gaps))
-    steps = choose_next_steps(report, options=list_cluster_options(arguments))
+    steps = choose_next_steps(report, options=arguments.kubectl_words)
     if arguments.output == "json":
         streams.write_json(build_document(report, steps))
     else:
@@ -48,7 +48,7 @@ async def show_store(arguments: Namespace) -> None:
 
 
 async def _fetch_statuses(
-    store: StoreResource, pods: Sequence[str], arguments: Namespace, gaps: list[str]
+    store: StoreResource, pods: Sequence[str], arguments: Arguments, gaps: list[str]
 ) -> dict[str, Manifest]:
     """Return the `/status` of each pod that answers, and add the errors of the other pods to `gaps`."""
     async with store.load_credentials(arguments) as credentials:

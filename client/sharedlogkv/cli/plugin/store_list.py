@@ -1,16 +1,16 @@
 """`kubectl slkv` without the name of a store: lists the stores of the namespace."""
 
-from argparse import Namespace
 from datetime import UTC, datetime
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.discovery import RESOURCE, build_kubectl, describe_namespace
 from sharedlogkv.cli.plugin.kubectl import Manifest
+from sharedlogkv.cli.records import Arguments
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import format_duration, format_table
 
 
-async def show_stores(arguments: Namespace) -> None:
+async def show_stores(arguments: Arguments) -> None:
     """Print a row for each store. A command that does more than list or show then fails, and names the stores."""
     stores = [_describe(manifest) for manifest in (await build_kubectl(arguments).get(RESOURCE))["items"]]
     where = describe_namespace(arguments)

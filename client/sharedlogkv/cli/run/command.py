@@ -10,10 +10,10 @@ import logging
 import math
 import os
 import signal
-from argparse import Namespace
 from typing import Final
 
 from sharedlogkv.cli.errors import CommandExited, CommandFailed
+from sharedlogkv.cli.options.programs import RunArguments
 from sharedlogkv.cli.run.bursts import Bursts
 from sharedlogkv.cli.run.folder import Folder
 from sharedlogkv.cli.run.process_group import ProcessGroup
@@ -33,7 +33,7 @@ RELOAD_SECONDS: Final = 5.0
 _RELOAD_SIGNALS: Final = (signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2)
 
 
-async def run_with_settings(store: Store, arguments: Namespace) -> None:
+async def run_with_settings(store: Store, arguments: RunArguments) -> None:
     """Carry out `slkv run`.
 
     Raises:
@@ -63,11 +63,11 @@ async def run_with_settings(store: Store, arguments: Namespace) -> None:
         raise CommandExited(status)
 
 
-def _follows_changes(arguments: Namespace) -> bool:
+def _follows_changes(arguments: RunArguments) -> bool:
     return arguments.on_change != "none" or arguments.folder is not None
 
 
-def _build_target(arguments: Namespace) -> Folder | Variables:
+def _build_target(arguments: RunArguments) -> Folder | Variables:
     inherited = dict(os.environ) if arguments.pass_credentials else remove_credentials(os.environ)
     if arguments.folder is not None:
         return Folder(arguments.folder, inherited)
@@ -77,7 +77,7 @@ def _build_target(arguments: Namespace) -> Folder | Variables:
 
 
 class _Supervisor:
-    def __init__(self, settings: Settings, bursts: Bursts, relay: SignalRelay, arguments: Namespace) -> None:
+    def __init__(self, settings: Settings, bursts: Bursts, relay: SignalRelay, arguments: RunArguments) -> None:
         self._settings = settings
         self._bursts = bursts
         self._relay = relay
@@ -108,8 +108,9 @@ class _Supervisor:
             return not self._relay.is_stopping
         # The command may have been too young to handle the signal, or it is a shell around the server.
         is_recent = loop.time() - self._signalled_at < RELOAD_SECONDS
-        if is_recent and ending.result() == 128 + self._arguments.on_change:
-            streams.note(f"restarting the command, because it has died of {self._arguments.on_change.name}")
+        action = self._arguments.on_change
+        if is_recent and isinstance(action, signal.Signals) and ending.result() == 128 + action:
+            streams.note(f"restarting the command, because it has died of {action.name}")
             return True
         return False
 

@@ -6,12 +6,12 @@ import logging
 import os
 import socket
 import sys
-from argparse import Namespace
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime
 from typing import Final
 
 from sharedlogkv.cli.errors import CommandExited, CommandFailed, ExitStatus
+from sharedlogkv.cli.options.programs import LockArguments
 from sharedlogkv.cli.run.cron import claim_run
 from sharedlogkv.cli.run.signal_relay import SignalRelay
 from sharedlogkv.cli.terminal import streams
@@ -30,7 +30,7 @@ QUIET_WAIT_SECONDS: Final = 1.0
 """After this time in the queue, a terminal is told who holds the lock."""
 
 
-async def run_with_lock(store: Store, arguments: Namespace) -> None:
+async def run_with_lock(store: Store, arguments: LockArguments) -> None:
     """Carry out `slkv lock`.
 
     Raises:
@@ -53,7 +53,7 @@ async def run_with_lock(store: Store, arguments: Namespace) -> None:
         raise CommandExited(status)
 
 
-async def _hold(store: Store, arguments: Namespace, relay: SignalRelay) -> int:
+async def _hold(store: Store, arguments: LockArguments, relay: SignalRelay) -> int:
     started_at, holder = datetime.now(UTC), f"{socket.gethostname()}:{os.getpid()}"
     async with _acquire(store, arguments, holder) as lock:
         if not arguments.program:
@@ -67,7 +67,7 @@ async def _hold(store: Store, arguments: Namespace, relay: SignalRelay) -> int:
 
 
 @contextlib.asynccontextmanager
-async def _acquire(store: Store, arguments: Namespace, holder: str) -> AsyncIterator[HeldLock]:
+async def _acquire(store: Store, arguments: LockArguments, holder: str) -> AsyncIterator[HeldLock]:
     wait_seconds = 0 if arguments.wait_seconds is None and arguments.cron_seconds else arguments.wait_seconds
     lock = store.lock(arguments.key, value=holder, ttl_seconds=arguments.ttl_seconds, timeout_seconds=wait_seconds)
     explaining = asyncio.create_task(_explain_wait(store, arguments.key))
@@ -91,7 +91,7 @@ def _describe_holder(value: bytes) -> str:
     return shorten(escape_bytes(value), 100) or "a client without a name"
 
 
-def _skip(reason: str, arguments: Namespace) -> int:
+def _skip(reason: str, arguments: LockArguments) -> int:
     if arguments.output == "json":
         streams.write_json({"skipped": True, "reason": reason})
     elif sys.stderr.isatty():
@@ -99,14 +99,14 @@ def _skip(reason: str, arguments: Namespace) -> int:
     return ExitStatus.OK
 
 
-def _announce(lock: HeldLock, arguments: Namespace) -> None:
+def _announce(lock: HeldLock, arguments: LockArguments) -> None:
     if arguments.output == "json":
         streams.write_json(build_member("key", lock.key) | {"fencingNumber": lock.fencing_number})
     else:
         streams.write_lines([f"locked, fencing number {lock.fencing_number}"])
 
 
-async def _run_command(lock: HeldLock, arguments: Namespace, relay: SignalRelay) -> int:
+async def _run_command(lock: HeldLock, arguments: LockArguments, relay: SignalRelay) -> int:
     environ = {**os.environ, "SLKV_FENCING_NUMBER": str(lock.fencing_number)}
     if "\0" not in lock.key:  # A variable can't contain a zero byte.
         environ["SLKV_LOCK_KEY"] = lock.key

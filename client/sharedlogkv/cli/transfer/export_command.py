@@ -4,7 +4,6 @@ import contextlib
 import os
 import re
 import stat
-from argparse import Namespace
 from collections.abc import Callable, Iterable, Iterator
 from datetime import UTC, datetime
 from pathlib import Path
@@ -16,6 +15,7 @@ from sharedlogkv.cli.backup.partial_files import replace_file
 from sharedlogkv.cli.backup.storage import LocalStorage
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.excerpts import format_visibly
+from sharedlogkv.cli.options.export import ExportArguments
 from sharedlogkv.cli.past.states import State, open_states
 from sharedlogkv.cli.plans.question import require_consent
 from sharedlogkv.cli.points import describe_point
@@ -47,7 +47,7 @@ class _Outcome(NamedTuple):
     deleted: int = 0
 
 
-async def run_export(store: Store, arguments: Namespace) -> None:
+async def run_export(store: Store, arguments: ExportArguments) -> None:
     """Run `slkv export`."""
     if _URL.match(arguments.target):
         raise CommandFailed("the target must be on this machine; export to `-`, and upload that", ExitStatus.USAGE)
@@ -82,7 +82,7 @@ def _describe(outcome: _Outcome) -> str:
     return ", ".join(format_count(count, f"{kind} file") for kind, count in counts.items() if count) or "no change"
 
 
-def _choose_format(arguments: Namespace, *, is_output: bool) -> str:
+def _choose_format(arguments: ExportArguments, *, is_output: bool) -> str:
     format_name: str = arguments.format or ("json" if is_output else recognise_target(arguments.target))
     path, problem = parse_path(arguments.target), None
     if format_name == "folder" and (is_output or (path.exists() and not path.is_dir())):
@@ -146,7 +146,7 @@ def _write_output(items: Spool, format_name: str, *, is_dry_run: bool) -> None:
                 streams.write(part)
 
 
-def _write_file(items: Spool, format_name: str, arguments: Namespace) -> _Outcome:
+def _write_file(items: Spool, format_name: str, arguments: ExportArguments) -> _Outcome:
     """Write a file in one step, or to a pipe. Only the owner may read a new file, and a replaced one keeps its mode."""
     path = parse_path(arguments.target)
     present = path.stat() if path.exists() else None
@@ -179,7 +179,7 @@ def _has_content(path: Path, parts: Iterable[bytes]) -> bool:
         return all(file.read(len(part)) == part for part in parts) and not file.read(1)
 
 
-def _write_folder(items: Spool, path: Path, arguments: Namespace) -> _Outcome:
+def _write_folder(items: Spool, path: Path, arguments: ExportArguments) -> _Outcome:
     with open_folder_target(path, is_dry_run=arguments.dry_run) as target:
         with count_progress(len(items)) as advance:
             target.stage(items.read_items(descending=True), advance)
@@ -203,7 +203,7 @@ def _write_folder(items: Spool, path: Path, arguments: Namespace) -> _Outcome:
         return _Outcome(target.written, replaced, len(target.losses) - replaced)
 
 
-def _ask(losses: Iterable[tuple[bytes, bytes]], arguments: Namespace) -> None:
+def _ask(losses: Iterable[tuple[bytes, bytes]], arguments: ExportArguments) -> None:
     """Show the files that would be lost, and return if the command may go on."""
     if arguments.output != "json":
         streams.write_lines(["Plan to replace (~) or delete (-) these files:"])

@@ -1,10 +1,10 @@
 """The command `import`: gives the keys below a prefix the values of a source, and writes only what differs."""
 
-from argparse import Namespace
 from typing import Final
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.excerpts import format_visibly
+from sharedlogkv.cli.options.plans import ImportArguments
 from sharedlogkv.cli.past.states import open_states
 from sharedlogkv.cli.plans.allowance import Allowance
 from sharedlogkv.cli.plans.execution import Execution, format_undo
@@ -20,7 +20,7 @@ from sharedlogkv.client import Store
 _STANDARD_INPUT: Final = ("-", "/dev/stdin")
 
 
-async def run_import(store: Store, arguments: Namespace) -> None:
+async def run_import(store: Store, arguments: ImportArguments) -> None:
     """Run `slkv import`."""
     allowance = await Allowance.ask(store.transport)
     with open_source(arguments, arguments.prefix or b"", store_name=allowance.store_name) as source, Plan() as plan:

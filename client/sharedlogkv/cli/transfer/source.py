@@ -2,7 +2,6 @@
 
 import contextlib
 import os
-from argparse import Namespace
 from collections.abc import Iterator
 from typing import IO, Final
 
@@ -12,6 +11,7 @@ from sharedlogkv.cli.backup.folder import read_folder as read_backups
 from sharedlogkv.cli.backup.locations import parse_backup_source
 from sharedlogkv.cli.backup.storage import STANDARD_STREAM
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.options.sources import SourceArguments
 from sharedlogkv.cli.scope import Scope, as_folder
 from sharedlogkv.cli.terminal.progress_bar import count_progress
 from sharedlogkv.cli.transfer.collector import BadSource, Collector
@@ -69,7 +69,7 @@ class Source:
 
 
 @contextlib.contextmanager
-def open_source(arguments: Namespace, prefix: bytes, *, store_name: str = "") -> Iterator[Source]:
+def open_source(arguments: SourceArguments, prefix: bytes, *, store_name: str = "") -> Iterator[Source]:
     """Read `arguments.source`, and yield its keys below `prefix`.
 
     Args:
@@ -81,7 +81,7 @@ def open_source(arguments: Namespace, prefix: bytes, *, store_name: str = "") ->
         CommandFailed: the source can't be read, or has a fault.
     """
     from_prefix = None if arguments.from_prefix is None else as_folder(arguments.from_prefix)
-    identities = read_age_keys(arguments).identities
+    identities = read_age_keys(arguments, location=arguments.source).identities
     with open_spool() as keys, open_spool() as left_out:
         with _open(arguments, store_name) as (name, format_name, file), count_progress() as advance:
             _check_options(arguments, name, format_name)
@@ -106,7 +106,7 @@ def open_source(arguments: Namespace, prefix: bytes, *, store_name: str = "") ->
 
 
 @contextlib.contextmanager
-def _open(arguments: Namespace, store_name: str) -> Iterator[tuple[str, str, IO[bytes] | None]]:
+def _open(arguments: SourceArguments, store_name: str) -> Iterator[tuple[str, str, IO[bytes] | None]]:
     """Yield the name and the format of the source, and its content unless it is a folder of keys."""
     if arguments.source == STANDARD_STREAM and os.isatty(0):
         raise CommandFailed("name a file or a folder, or redirect the input", ExitStatus.USAGE)
@@ -138,7 +138,7 @@ def _is_device(text: str) -> bool:
     return False
 
 
-def _check_options(arguments: Namespace, name: str, format_name: str) -> None:
+def _check_options(arguments: SourceArguments, name: str, format_name: str) -> None:
     if arguments.keep_objects and format_name != "json":
         raise BadSource(name, f"--keep-objects is for a JSON object, but the format is {format_name}")
     if arguments.identity_files and format_name != "backup":

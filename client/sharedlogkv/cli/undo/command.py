@@ -3,8 +3,7 @@
 It never overwrites a change that is later than its plan. So it is safe to interrupt.
 """
 
-from argparse import Namespace
-
+from sharedlogkv.cli.options.plans import UndoArguments
 from sharedlogkv.cli.plans.allowance import Allowance
 from sharedlogkv.cli.plans.execution import Execution, format_undo
 from sharedlogkv.cli.plans.plan import Plan
@@ -14,7 +13,7 @@ from sharedlogkv.cli.undo.to_point import plan_return
 from sharedlogkv.client import Store
 
 
-async def undo(store: Store, arguments: Namespace) -> None:
+async def undo(store: Store, arguments: UndoArguments) -> None:
     """Run `slkv undo`."""
     scope = arguments.scope
     if arguments.to is not None or arguments.revision is not None:  # only one key has a last change

@@ -2,11 +2,11 @@
 
 import contextlib
 import os
-from argparse import Namespace
 from collections.abc import Callable
 from datetime import UTC, datetime
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.options.plans import UndoArguments
 from sharedlogkv.cli.past.changes import Changes, open_changes
 from sharedlogkv.cli.past.differences import Difference, read_keys
 from sharedlogkv.cli.past.states import open_states
@@ -22,7 +22,7 @@ from sharedlogkv.client import Change, Store
 from sharedlogkv.client.model import parse_item, to_bytes
 
 
-async def plan_revision(plan: Plan, store: Store, scope: Scope, arguments: Namespace) -> Outline:
+async def plan_revision(plan: Plan, store: Store, scope: Scope, arguments: UndoArguments) -> Outline:
     """Plan the undo of `--revision`. A moment means the last change up to it, and no option the last change of all."""
     revision = arguments.revision
     await _require_access(store, scope, revision)
@@ -40,8 +40,10 @@ async def plan_revision(plan: Plan, store: Store, scope: Scope, arguments: Names
     return Outline(revision - 1, changes.revision, f"Plan to take back {subject}:", if_empty, repetition=repetition)
 
 
-async def plan_user(plan: Plan, store: Store, scope: Scope, arguments: Namespace) -> Outline:
+async def plan_user(plan: Plan, store: Store, scope: Scope, arguments: UndoArguments) -> Outline:
     """Plan the undo of the changes of `--user`."""
+    assert arguments.user is not None
+    assert arguments.to is not None
     user, until, now = arguments.user, arguments.until, datetime.now(UTC)
     await _require_access(store, scope, until)
 
@@ -104,7 +106,7 @@ def _explain_no_change(user: str, scope: Scope, changes: Changes, span: str) -> 
 
 
 async def _fill(
-    plan: Plan, store: Store, changes: Changes, is_selected: Callable[[Change], bool], arguments: Namespace
+    plan: Plan, store: Store, changes: Changes, is_selected: Callable[[Change], bool], arguments: UndoArguments
 ) -> bool:
     """Plan the undo of the selected changes. Return False if there are none."""
     touched = _find_touched(changes, is_selected)

@@ -4,11 +4,11 @@ The plan compares two states. The changes between them only supply the users and
 """
 
 import contextlib
-from argparse import Namespace
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.options.plans import UndoArguments
 from sharedlogkv.cli.past.changes import open_changes
 from sharedlogkv.cli.past.differences import CountedState, Difference, compare_states
 from sharedlogkv.cli.past.states import open_states
@@ -22,7 +22,7 @@ from sharedlogkv.cli.undo.trails import Authors
 from sharedlogkv.client import Store
 
 
-async def plan_return(plan: Plan, store: Store, scope: Scope, arguments: Namespace) -> Outline:
+async def plan_return(plan: Plan, store: Store, scope: Scope, arguments: UndoArguments) -> Outline:
     """Plan the writes that give the keys their state at `--to`."""
     async with contextlib.AsyncExitStack() as stack:
         enter, now = stack.enter_async_context, datetime.now(UTC)
@@ -41,7 +41,7 @@ async def plan_return(plan: Plan, store: Store, scope: Scope, arguments: Namespa
             for change in changes.table.read_changes(write.key):
                 authors.add(change)
             await rules.add(plan, write, authors.describe(now=now))
-    point = describe_point(arguments.to, wanted.revision, now=now)
+    point = describe_point(arguments.to or wanted.revision, wanted.revision, now=now)
     if_empty = f"Nothing to undo for {scope.describe()} since {point}."
     if scope.name and not wanted.keys:
         if_empty = (
@@ -67,7 +67,7 @@ async def _leave_out_later(
             plan.leave_out(write.key, Reason.CHANGED_LATER, "it has changed after --until")
 
 
-def _refuse_empty_store(arguments: Namespace, scope: Scope, wanted: CountedState) -> CommandFailed | None:
+def _refuse_empty_store(arguments: UndoArguments, scope: Scope, wanted: CountedState) -> CommandFailed | None:
     was_store_empty = not wanted.keys and (not scope.name or wanted.revision <= FIRST_REVISION)
     if not was_store_empty or arguments.allow_empty:
         return None

@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-from argparse import Namespace
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
 from functools import partial
@@ -10,6 +9,7 @@ from typing import Final
 
 from sharedlogkv.cli import results
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.options.lifecycle import OperationArguments
 from sharedlogkv.cli.plugin.admin_port import fetch_statuses
 from sharedlogkv.cli.plugin.discovery import RESOURCE, StoreResource, find_store
 from sharedlogkv.cli.plugin.kubectl import Manifest
@@ -29,12 +29,12 @@ _TRANSIENT_REASONS: Final = ("Progressing", "RollingOut", "ScalingDown", "Replic
 ReadState = Callable[[], Awaitable[StoreState]]
 
 
-async def run_operation(arguments: Namespace) -> None:
+async def run_operation(arguments: OperationArguments) -> None:
     """Run `kubectl slkv restart`, `suspend`, `resume` or `promote`."""
     store = await find_store(arguments)
     read = partial(_read_state, store, with_deployment=arguments.command != "promote")
     state = await read()  # This needs the rights of the wait, so a missing right changes nothing.
-    operation = _choose_operation(arguments.command, state, pod=getattr(arguments, "pod", None))
+    operation = _choose_operation(arguments.command, state, pod=arguments.pod)
     while (patch := operation.plan(state)) is not None:
         if patch.stops_pods_unchecked and state.ready_pods:
             await _require_rebuildable_replicas(store, state, arguments)
@@ -83,7 +83,7 @@ def _is_leftover(pod: Manifest) -> bool:
     return pod["status"].get("phase") in ("Succeeded", "Failed") and "deletionTimestamp" not in pod["metadata"]
 
 
-async def _require_rebuildable_replicas(store: StoreResource, state: StoreState, arguments: Namespace) -> None:
+async def _require_rebuildable_replicas(store: StoreResource, state: StoreState, arguments: OperationArguments) -> None:
     """Raise `CommandFailed` unless each ready replica can be rebuilt. The operator may be down, or a pass behind."""
     rule = "stops pods before new ones are ready (spec.rollout), so its replicas must rule out a last copy"
     try:

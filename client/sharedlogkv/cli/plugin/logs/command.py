@@ -2,12 +2,12 @@
 
 import asyncio
 import contextlib
-from argparse import Namespace
 from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
 from typing import Final
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.options.lifecycle import LogsArguments
 from sharedlogkv.cli.plugin.discovery import RESOURCE, StoreResource, find_store
 from sharedlogkv.cli.plugin.logs.lines import LogLine, format_json, format_text
 from sharedlogkv.cli.plugin.logs.pod_log import Container, PodLog, find_container
@@ -18,7 +18,7 @@ MERGE_SECONDS: Final = 0.5
 """A new line waits this long for earlier lines of other pods. The first lines of a new pod may come later."""
 
 
-async def show_logs(arguments: Namespace) -> None:
+async def show_logs(arguments: LogsArguments) -> None:
     """Run `kubectl slkv logs`."""
     store = await find_store(arguments)
     log = MergedLog(store, format_json if arguments.output == "json" else format_text, since=arguments.since)

@@ -3,13 +3,13 @@
 import contextlib
 import json
 import logging
-from argparse import Namespace
 from functools import partial
 
 from sharedlogkv.cli.backup.age_keys import AgeKeys
 from sharedlogkv.cli.backup.restore import restore_file, verify_file
 from sharedlogkv.cli.backup.summary import Summary
 from sharedlogkv.cli.backup.target import Target
+from sharedlogkv.cli.options.rescue import RescueArguments
 from sharedlogkv.cli.plans.question import require_consent
 from sharedlogkv.cli.plugin.discovery import connect_to_pod, connect_to_store, find_store
 from sharedlogkv.cli.plugin.kubectl import Manifest
@@ -18,7 +18,6 @@ from sharedlogkv.cli.plugin.rescue.encryption import list_key_secrets, plan_encr
 from sharedlogkv.cli.plugin.rescue.file_key import provide_keys, read_keys
 from sharedlogkv.cli.plugin.rescue.files import encrypt_plain_file, find_file, locate, verify_earlier_file
 from sharedlogkv.cli.plugin.rescue.observation import Observation, refuse_risks
-from sharedlogkv.cli.plugin.rescue.options import RescueOptions
 from sharedlogkv.cli.plugin.rescue.plan import (
     RescuePlan,
     build_plan,
@@ -33,61 +32,61 @@ from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import escape_text, format_count
 
 
-async def rescue_store(arguments: Namespace) -> None:
+async def rescue_store(arguments: RescueArguments) -> None:
     """Run `kubectl slkv rescue`."""
-    options, resource = RescueOptions.parse(arguments), await find_store(arguments)
+    resource = await find_store(arguments)
     connectors = partial(connect_to_store, resource, arguments), partial(connect_to_pod, resource, arguments)
     async with resource.load_credentials(arguments) as credentials:
         store = RescuedStore(resource, credentials, *connectors)
-        if options.cancels:
+        if arguments.cancel:
             await cancel(store)
             if (request := Progress(resource.manifest).request) and request.file_secret:
                 streams.note(f"any file of the rescue is encrypted; delete the Secret {request.file_secret} with it")
-            _show(options, {"result": "Cancelled"}, "the store keeps its topic, and no rescue stops its writes")
+            _show(arguments, {"result": "Cancelled"}, "the store keeps its topic, and no rescue stops its writes")
             return
         while True:
             with contextlib.suppress(PlanOutdated):
-                await _rescue(store, options)
+                await _rescue(store, arguments)
                 return
             streams.note("the store has changed meanwhile, so here is a new plan")
 
 
-async def _rescue(store: RescuedStore, options: RescueOptions) -> None:
+async def _rescue(store: RescuedStore, arguments: RescueArguments) -> None:
     seen = await store.observe()
     progress = await store.read()
     secrets = {name: await store.read_secret(name) for name in list_key_secrets(progress)}
     encryption = plan_encryption(progress, seen, secrets)
-    if not needs_rescue(progress, seen, options.changes, encryption):
+    if not needs_rescue(progress, seen, arguments.changes, encryption):
         state = f"the store serves from the topic {progress.topic['name']}, and reports no loss"
-        _show(options, {"result": "NotNeeded"}, f"{state}; to move it, name another --topic or --bootstrap-servers")
+        _show(arguments, {"result": "NotNeeded"}, f"{state}; to move it, name another --topic or --bootstrap-servers")
         return
-    file = find_file(progress, options.file, encryption)
-    plan = build_plan(progress, seen, options.changes, file, encryption)
+    file = find_file(progress, arguments.file, encryption)
+    plan = build_plan(progress, seen, arguments.changes, file, encryption)
     verify_earlier_file(progress, file, await read_keys(store, progress, file))
-    _show_plan(options, plan, seen)
-    if options.is_dry_run:
+    _show_plan(arguments, plan, seen)
+    if arguments.dry_run:
         return
-    refuse_risks(plan.risks, allows_data_loss=options.allows_data_loss)
-    if not options.is_confirmed:
+    refuse_risks(plan.risks, allows_data_loss=arguments.allow_data_loss)
+    if not arguments.yes:
         require_consent(is_input_used=False)
     keys = await provide_keys(store, progress, file)
     encrypt_plain_file(file, keys)
     if plan.switches:
-        await Switch(store, progress, plan, options).run(keys)
-    summary = await _restore(store, plan, keys, options)
+        await Switch(store, progress, plan, arguments).run(keys)
+    summary = await _restore(store, plan, keys, arguments)
     streams.note("the data is restored; waiting for the store to be Ready")
-    async for now in store.poll(options.wait_seconds, awaited="the condition Ready"):
+    async for now in store.poll(arguments.wait_seconds, awaited="the condition Ready"):
         if now.is_finished:
             break
-    _show_result(options, plan, summary)
+    _show_result(arguments, plan, summary)
 
 
-async def _restore(store: RescuedStore, plan: RescuePlan, keys: AgeKeys, options: RescueOptions) -> Summary:
+async def _restore(store: RescuedStore, plan: RescuePlan, keys: AgeKeys, arguments: RescueArguments) -> Summary:
     file = locate(plan.file.path)
     kept = f"{file.text} and the Secret {plan.file.secret}" if plan.file.secret else file.text
     streams.note(f"waiting for the new pods; keep {kept}, and repeat the command if it is interrupted")
     saved = verify_file(file, keys=keys)
-    async for now in store.poll(options.wait_seconds, awaited="a Ready pod with the new topic"):
+    async for now in store.poll(arguments.wait_seconds, awaited="a Ready pod with the new topic"):
         require_saved_content(now, saved.header)
         if await store.has_ready_pod(now.topic["id"]):
             break
@@ -102,17 +101,17 @@ async def _restore(store: RescuedStore, plan: RescuePlan, keys: AgeKeys, options
             return await restore_file(client.transport, target, file, keys=keys, advice="repeat the command")
 
 
-def _show_plan(options: RescueOptions, plan: RescuePlan, seen: Observation) -> None:
-    if not options.wants_json:
+def _show_plan(arguments: RescueArguments, plan: RescuePlan, seen: Observation) -> None:
+    if arguments.output != "json":
         streams.write_lines(format_plan(plan, seen))
-    elif options.is_dry_run:
+    elif arguments.dry_run:
         streams.write_json({"result": "Planned", **build_plan_json(plan)})
     else:
         for line in filter(None, format_plan(plan, seen)):
             streams.note(line)
 
 
-def _show_result(options: RescueOptions, plan: RescuePlan, summary: Summary) -> None:
+def _show_result(arguments: RescueArguments, plan: RescuePlan, summary: Summary) -> None:
     for warning in summary.warnings:
         streams.note(warning)
     if plan.changes:
@@ -123,11 +122,11 @@ def _show_result(options: RescueOptions, plan: RescuePlan, summary: Summary) -> 
     document = {"result": "Rescued", **build_plan_json(plan), "revision": summary.header.revision}
     document |= {f"{noun}s": count for noun, count in counts.items()}
     content = ", ".join(format_count(count, noun) for noun, count in counts.items())
-    _show(options, document, f"rescued {content} into the topic {plan.destination.topic}")
+    _show(arguments, document, f"rescued {content} into the topic {plan.destination.topic}")
 
 
-def _show(options: RescueOptions, document: Manifest, line: str) -> None:
-    if options.wants_json:
+def _show(arguments: RescueArguments, document: Manifest, line: str) -> None:
+    if arguments.output == "json":
         streams.write_json(document)
     else:
         streams.write_lines([escape_text(line)])

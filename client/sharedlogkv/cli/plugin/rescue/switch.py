@@ -7,10 +7,10 @@ from dataclasses import replace
 
 from sharedlogkv.cli.backup.age_keys import AgeKeys
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.options.rescue import RescueArguments
 from sharedlogkv.cli.plugin.kubectl import Manifest
 from sharedlogkv.cli.plugin.rescue.cluster import RescuedStore
 from sharedlogkv.cli.plugin.rescue.file_key import require_stored
-from sharedlogkv.cli.plugin.rescue.options import RescueOptions
 from sharedlogkv.cli.plugin.rescue.plan import RescuePlan
 from sharedlogkv.cli.plugin.rescue.progress import Progress, RescueRequest, describe_content
 from sharedlogkv.cli.plugin.rescue.saving import save_data
@@ -28,11 +28,11 @@ class Superseded(CommandFailed):
 class Switch:
     """One command's attempt to carry out `plan`, which was made for the resource `planned`."""
 
-    def __init__(self, store: RescuedStore, planned: Progress, plan: RescuePlan, options: RescueOptions) -> None:
+    def __init__(self, store: RescuedStore, planned: Progress, plan: RescuePlan, arguments: RescueArguments) -> None:
         self._store = store
         self._planned = planned
         self._plan = plan
-        self._options = options
+        self._arguments = arguments
         content = "" if plan.file.header is None else describe_content(plan.file.header)
         self._request = RescueRequest(
             planned.topic["id"],
@@ -53,7 +53,7 @@ class Switch:
         try:
             await self._await_hold()
             await self._write(self._request, plan.changes, is_dry_run=True)  # a mistake must not stop the writes
-            header = await save_data(self._store, plan, keys, allows_data_loss=self._options.allows_data_loss)
+            header = await save_data(self._store, plan, keys, allows_data_loss=self._arguments.allow_data_loss)
             await require_stored(self._store, plan.file, keys)
             self._request = replace(self._request, content=describe_content(header))
             await self._write(replace(self._request, to="/".join(plan.destination), undo=plan.undo), plan.changes)
@@ -79,7 +79,7 @@ class Switch:
     async def _await_hold(self) -> None:
         streams.note("waiting for the operator to hold the pods")
         awaited = "the operator, which must run, be of this release, and not be paused for this store"
-        async for now in self._store.poll(self._options.wait_seconds, awaited=awaited):
+        async for now in self._store.poll(self._arguments.wait_seconds, awaited=awaited):
             await self._require_own(now)
             if (now.rescue.get("topicId"), now.rescue.get("state")) == (self._request.topic_id, "Holding"):
                 return
@@ -89,13 +89,13 @@ class Switch:
         streams.note(f"waiting for the operator to create the topic {self._plan.destination.topic}")
         began = time.monotonic()
         async for now in self._store.poll(
-            self._options.wait_seconds + self._store.timeout_seconds, awaited="the topic"
+            self._arguments.wait_seconds + self._store.timeout_seconds, awaited="the topic"
         ):
             if now.topic["id"] != self._request.topic_id:
                 return
             await self._require_own(now)
             problem = now.rescue.get("problem") if now.find_condition("Ready") else None
-            limit_seconds = min(self._store.timeout_seconds if problem else math.inf, self._options.wait_seconds)
+            limit_seconds = min(self._store.timeout_seconds if problem else math.inf, self._arguments.wait_seconds)
             if time.monotonic() - began > limit_seconds and await self._store.write(now, self._request, now.undo):
                 cause = problem or "check that the operator runs, and that no tool reverts the spec"
                 raise CommandFailed(f"the store keeps its pods and its topic: {cause}", ExitStatus.UNAVAILABLE)
