@@ -14,8 +14,6 @@ from sharedlogkv.inputs.typed import parse_seconds, parse_whole_seconds, parse_w
 
 _T = TypeVar("_T")
 _KIND_NAMES: Final = ("slkv", "sharedlogkv", "sharedlogkvs")
-_DAYS_BY_UNIT: Final = {"day": 1, "w": 7, "week": 7, "mo": 31, "month": 31, "y": 366, "year": 366}
-_LONG_DURATION: Final = re.compile(rf"([0-9]{{1,9}}) ?({'|'.join(_DAYS_BY_UNIT)})s?")
 _AMBIGUOUS_DURATION: Final = re.compile(r"([0-9.]+(?:e[0-9]+)?) ?(m|ms)?")
 
 
@@ -98,12 +96,10 @@ def parse_keep_for(text: str) -> KeepFor:
         number, problem = match[1], "may mean months" if match[2] else "has no unit"
         examples = f"{number}min or {number}mo" if match[2] else f"{number}d or {number}s"
         return KeepFor(math.inf, f"{text.strip()} {problem}; write {examples}")
-    if match := _LONG_DURATION.fullmatch(lower):
-        return KeepFor(int(match[1]) * _DAYS_BY_UNIT[match[2]] * 86_400.0)
     try:
         if not lower[-1:].isalpha():
             raise ValueError(text)
-        return KeepFor(parse_seconds(re.sub(r"min(ute)?s?", "m", lower)))
+        return KeepFor(parse_seconds(lower))
     except ValueError:
         raise argparse.ArgumentTypeError(f"{text!r} must be a duration such as 12h, 30d, 4w or 6mo") from None
 

@@ -6,7 +6,8 @@
 | time of day | `14:05`, `14:05:07.412`, `2pm`, `2:05 PM`, `noon` | midnight |
 | zone | `Z`, `UTC`, `+01:00`, `Europe/Berlin`, an abbreviation of the local zone | local time |
 
-So it also reads the output of `date`, `git log` and `journalctl`. A text that could mean two moments is refused.
+So it also reads the output of `date`, `git log` and `journalctl`. A time that a change of the clocks
+repeats or skips is read as in RFC 5545, section 3.3.5, with a warning.
 """
 
 import contextlib
@@ -16,21 +17,16 @@ from collections.abc import Iterator
 from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
 from typing import Final
 
+from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import format_duration
 from sharedlogkv.inputs.typed import parse_seconds
 
 CLOCK_TOLERANCE: Final = timedelta(seconds=5)
 NEAR_FUTURE: Final = timedelta(minutes=15)
-"""A time of day that comes within this time is more likely a wrong clock than the same time yesterday."""
+"""A time of day that comes within this time means yesterday, with a warning: the user's clock may be wrong."""
 
 _MONTHS: Final = "january february march april may june july august september october november december"
 _WEEKDAYS: Final = "monday tuesday wednesday thursday friday saturday sunday"
-_UNITS: Final = {
-    "s": "secs?|seconds?",
-    "m": "mins?|minutes?",
-    "h": "hrs?|hours?",
-    "d": "days?",
-}
 _ISO_DATE: Final = r"\d{4}-\d\d-\d\d|\d{8}t"
 _TIME_OF_DAY: Final = r"(?<![\d:+-])(\d\d?)(?::(\d\d)(?::(\d\d)(?:[.,](\d+))?)?|(?= ?[ap]\.?m))(?: ?([ap])\.?m\b\.?)?"
 _OFFSET: Final = r"(?<!\S)(?:utc|gmt)?([+-])(\d\d?):?(\d\d)?(?!\S)"
@@ -44,13 +40,13 @@ def parse_moment(text: str, now: datetime) -> datetime:
     """Return the moment in `text`, in UTC.
 
     Raises:
-        UnclearMoment: for example, the clocks have skipped or repeated this time.
+        UnclearMoment: for example, the day and the month could be swapped.
         ValueError, OverflowError: the text is no moment.
     """
     now, words = now.astimezone(UTC), " ".join(text.lower().split())
     if re.fullmatch(r"@\d+(\.\d+)?", words):
         return datetime.fromtimestamp(0, UTC) + timedelta(seconds=float(words[1:]))
-    if re.search(r"\d ?M\b", text):
+    if re.search(r"^\D*[\d.]+ ?M\b(?! ?[\d.]+ ?[sS])", text):
         raise UnclearMoment("has M, which may mean minutes or months; write m for minutes, or d for days")
     with contextlib.suppress(ValueError):
         return now - _parse_age(words)
@@ -64,9 +60,10 @@ def parse_moment(text: str, now: datetime) -> datetime:
     rest.take(r"\b(at|on)\b")
     if rest.text.strip(" ,") or (time_of_day is None and not days):
         raise ValueError(text)
-    if not days:
-        return _find_last_occurrence(time_of_day or time(), zone, now)
-    return _find_on_days(days, time_of_day or time(), zone, now)
+    time_of_day = time_of_day or time()
+    moment = _find_on_days(days, time_of_day, zone, now) if days else _find_last_occurrence(time_of_day, zone, now)
+    _warn_of_clock_change(moment, time_of_day, zone)
+    return moment
 
 
 def list_occurrences(clock_time: datetime, zone: tzinfo | None) -> list[datetime]:
@@ -79,10 +76,7 @@ def _parse_age(words: str) -> timedelta:
     if words in ("now", "yesterday"):
         return timedelta(days=words == "yesterday")
     age = re.sub(r"^(now ?)?- ?| ?ago$|,|\band\b", "", re.sub(r"\bhalf an hour\b", "30m", words))
-    age = re.sub(r"\b(an?|one) ", "1", age)
-    age = re.sub(r"(?<![\d.])(\d+) ?w(eeks?)?\b", lambda found: f"{7 * int(found[1])}d", age)
-    for unit, names in _UNITS.items():
-        age = re.sub(rf"(?<=\d) ?({names}|{unit})(?![a-z]) *", unit, age)
+    age = " ".join(re.sub(r"\b(an?|one) ", "1", age).split())
     if not age[-1:].isalpha():  # `1.5` or `1e3` may be meant as a revision
         raise ValueError(words)
     return timedelta(seconds=parse_seconds(age))
@@ -175,42 +169,31 @@ def _take_dates(rest: _Remainder, *, this_year: int) -> Iterator[date]:
                 yield this.replace(year=this_year - 1)
 
 
-def _require_occurrences(day: date, time_of_day: time, zone: tzinfo | None) -> list[datetime]:
-    moments = list_occurrences(datetime.combine(day, time_of_day), zone)
-    if not moments:
-        raise UnclearMoment(f"did not exist on {day}, because the clocks were put forward; name another time")
-    return moments
+def _list_readings(day: date, time_of_day: time, zone: tzinfo | None) -> list[datetime]:
+    """Return the one or two moments that a time may mean. A skipped time has the offset from before the change."""
+    clock_time = datetime.combine(day, time_of_day)
+    skipped = datetime.fromtimestamp(clock_time.replace(tzinfo=zone).timestamp(), UTC)
+    return list_occurrences(clock_time, zone) or [skipped]
 
 
 def _find_last_occurrence(time_of_day: time, zone: tzinfo | None, now: datetime) -> datetime:
-    today = now.astimezone(zone).date()
-    moments = [
-        moment
-        for days in (-1, 0, 1)
-        for moment in list_occurrences(datetime.combine(today + timedelta(days=days), time_of_day), zone)
-    ]
+    days = [now.astimezone(zone).date() + timedelta(days=ahead) for ahead in (-1, 0, 1)]
+    moments = [moment for day in days for moment in _list_readings(day, time_of_day, zone)]
     past = [moment for moment in moments if moment <= now + CLOCK_TOLERANCE]
-    if not past or now - past[-1] > timedelta(hours=2):
-        if (ahead := moments[len(past)] - now) <= NEAR_FUTURE:
-            advice = "for the day before, add `yesterday`"
-            raise UnclearMoment(f"is {format_duration(ahead.total_seconds())} in the future; {advice}")
-        has_passed_today = time_of_day <= now.astimezone(zone).time()
-        _require_occurrences(today if has_passed_today else today - timedelta(days=1), time_of_day, zone)
+    if now - past[-1] > timedelta(hours=2) and (ahead := moments[len(past)] - now) <= NEAR_FUTURE:
+        wait = format_duration(ahead.total_seconds())
+        streams.note(f"warning: {time_of_day:%H:%M} is {wait} in the future, so it means the day before")
     return past[-1]
 
 
 def _find_on_days(days: list[date], time_of_day: time, zone: tzinfo | None, now: datetime) -> datetime:
     """Return the time on the first day on which it has passed, or else a moment in the future."""
-    moments = []
-    for day in days:
-        if time_of_day == time():  # a day has one beginning, even where the clocks change at midnight
-            moments = [datetime.combine(day, time_of_day, zone).astimezone(UTC)]
-        else:
-            moments = _require_occurrences(day, time_of_day, zone)
-        past = [moment for moment in moments if moment <= now + CLOCK_TOLERANCE]
-        if len(past) > 1:
-            first, second = (moment.astimezone(zone).isoformat(" ") for moment in past)
-            raise UnclearMoment(f"occurred twice, because the clocks were put back; write '{first}' or '{second}'")
-        if past:
-            return past[0]
-    return moments[0]
+    moments = [_list_readings(day, time_of_day, zone)[0] for day in days]
+    return next((moment for moment in moments if moment <= now + CLOCK_TOLERANCE), moments[-1])
+
+
+def _warn_of_clock_change(moment: datetime, time_of_day: time, zone: tzinfo | None) -> None:
+    local = moment.astimezone(zone)
+    if (count := len(list_occurrences(datetime.combine(local.date(), time_of_day), zone))) != 1:
+        change = f"the clocks {'repeat' if count else 'skip'} {time_of_day:%H:%M} on that day"
+        streams.note(f"warning: {change}; it is read as '{local.isoformat(' ')}'")

@@ -12,15 +12,28 @@ from typing import Final, TypeVar
 _Member = TypeVar("_Member", bound=enum.Enum)
 
 _AMOUNT: Final = r"([0-9]{1,20}(?:\.[0-9]{1,20})?|\.[0-9]{1,20}) ?"
-_UNIT_MS: Final = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
-_DURATION_PART: Final = re.compile(rf"{_AMOUNT}(ms|s|m|h|d) ?")
+_DAY_MS: Final = 86_400_000
+_UNITS: Final = {
+    "ms": 1,
+    "s sec secs second seconds": 1000,
+    "m min mins minute minutes": 60_000,
+    "h hr hrs hour hours": 3_600_000,
+    "d day days": _DAY_MS,
+    "w ws week weeks": 7 * _DAY_MS,
+    "mo mos month months": 31 * _DAY_MS,
+    "y ys year years": 366 * _DAY_MS,
+}
+"""The units of all durations. Months and years are the longest ones, so that a retention never ends early."""
+
+_UNIT_MS: Final = {name: ms for names, ms in _UNITS.items() for name in names.split()}
+_DURATION_PART: Final = re.compile(rf"{_AMOUNT}({'|'.join(_UNIT_MS)})(?![a-z]) ?")
 _DURATION: Final = re.compile(rf"(?:{_DURATION_PART.pattern}){{1,5}}")
-_MAYBE_MONTHS: Final = re.compile(rf"{_AMOUNT}M( ?{_AMOUNT}[dDhH].*)?")
+_MAYBE_MONTHS: Final = re.compile(rf"{_AMOUNT}M( ?{_AMOUNT}[wWdDhH].*)?|(?i:.*y[a-z]* ?{_AMOUNT}m(?![a-z]).*)")
 _SIZE: Final = re.compile(rf"{_AMOUNT}(?:([kmgt])(i?))?b?")
 
 
 def parse_seconds(text: str, *, default_unit: str = "s") -> float:
-    """Return the seconds of a duration such as `60`, `60s`, `1h30m` or `500ms`. A bare number has `default_unit`."""
+    """Return the seconds of a duration such as `60`, `1h30m` or `2 weeks`. A bare number has `default_unit`."""
     lower = text.strip().lower()
     if _MAYBE_MONTHS.fullmatch(text.strip()):
         raise ValueError("must be a duration such as 5m or 30d, because M may mean minutes or months")

@@ -35,7 +35,14 @@ FORMS = {
     "2026-03-01T13:20:00Z": ["10m", "10min", "10 min", "10 Minutes ago", "-10m", "now-10m", "600 secs ago"],
     "2026-03-01T13:00:00Z": ["2pm", "2 PM", "half an hour ago"],
     "2026-03-01T12:30:00Z": ["an hour ago", "1hr"],
-    "2026-03-01T12:00:00Z": ["1h30m ago", "1 hour 30min", "1 hour and 30 minutes ago", "1.5 hours ago", "1h 30m"],
+    "2026-03-01T12:00:00Z": [
+        "1h30m ago",
+        "1H30M",
+        "1 hour 30min",
+        "1 hour and 30 minutes ago",
+        "1.5 hours ago",
+        "1h 30m",
+    ],
     "2026-03-01T11:00:00Z": ["noon", "12pm"],
     "2026-03-01T08:05:30Z": ["9:05:30", "2026-03-01 9:05:30"],
     "2026-03-01T13:30:00Z": ["now"],
@@ -86,7 +93,6 @@ def test_other_texts_are_refused_with_the_forms(text):
     [
         ("2026-03-02", "in the future: it is 2026-03-01 14:30:00 CET now"),
         ("today 18:00", "in the future"),
-        ("14:32", "2m in the future; for the day before, add `yesterday`"),
         ("1/2/2026 14:05", "with the day or with the month"),
         ("7:05 CST", "not the local time zone"),
         ("7:05 Europe/Atlantis", "unknown time zone"),
@@ -120,17 +126,18 @@ def test_a_moment_is_right_when_the_clocks_change(now, text, moment):
 
 
 @pytest.mark.parametrize(
-    ("now", "text", "message"),
+    ("now", "text", "moment", "warning"),
     [
-        ("2026-03-29T10:00:00Z", "2:30", "did not exist on 2026-03-29"),
-        ("2026-03-29T23:00:00Z", "2:30", "did not exist on 2026-03-29"),
-        ("2026-04-01T10:00:00Z", "2026-03-29 02:30", "did not exist on 2026-03-29"),
-        ("2026-10-26T10:00:00Z", "yesterday 2:30", r"twice.*'2026-10-25 02:30:00\+02:00' or '.*\+01:00'"),
+        ("2026-03-29T10:00:00Z", "2:30", "2026-03-29T01:30:00Z", "skip 02:30"),
+        ("2026-03-29T23:00:00Z", "2:30", "2026-03-29T01:30:00Z", "skip 02:30"),
+        ("2026-04-01T10:00:00Z", "2026-03-29 02:30", "2026-03-29T01:30:00Z", "'2026-03-29 03:30:00+02:00'"),
+        ("2026-10-26T10:00:00Z", "2026-10-25 02:30", "2026-10-25T00:30:00Z", "repeat 02:30"),
+        ("2026-03-01T13:30:00Z", "14:32", "2026-02-28T13:32:00Z", "2m in the future, so it means the day before"),
     ],
 )
-def test_a_skipped_or_repeated_time_is_refused(now, text, message):
-    with pytest.raises(ValueError, match=message):
-        parse_point(text, now=datetime.fromisoformat(now))
+def test_a_doubtful_time_works_with_a_warning(now, text, moment, warning, capsys):
+    assert format_moment(parse_point(text, now=datetime.fromisoformat(now))) == moment
+    assert warning in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("start", ["2026-03-28T23:00:00.412Z", "2026-10-24T23:00:00.412Z"])

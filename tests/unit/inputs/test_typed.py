@@ -28,7 +28,7 @@ def test_a_duration_has_any_units(text, seconds):
 
 
 @pytest.mark.parametrize(
-    "text", ["", "s", "soon", "-1", "-1s", "nan", "inf", "1h30", "1,5s", "5 minutes", "1w", "1M", "1M15d"]
+    "text", ["", "s", "soon", "-1", "-1s", "nan", "inf", "1h30", "1,5s", "5 moments", "1q", "1M", "1M15d", "1y6m"]
 )
 def test_other_text_is_no_duration(text):
     with pytest.raises(ValueError, match="must be a duration such as"):
