@@ -73,6 +73,7 @@ def parse_arguments(words: Sequence[str], environ: Mapping[str, str], *, is_plug
             command.finish(arguments, words)
     except UsageError as error:
         arguments.parser.error(str(error))
+    arguments.parser.warn_of_repeats()
     arguments.timeout_seconds = arguments.timeout_seconds or DEFAULT_TIMEOUT_SECONDS
     return command.record.select({"command": command.name, "handler": command.handler, **values})
 
@@ -84,7 +85,8 @@ def list_kubectl_words(values: Mapping[str, object]) -> list[str]:
 
 def _parse_without_store(words: Sequence[str], defaults: Mapping[str, object]) -> argparse.Namespace | None:
     """Return the arguments of `kubectl slkv` if they are only common options and a command. Otherwise return None."""
-    arguments, rest = _build_common_options(is_plugin=True).parse_known_args(words, argparse.Namespace(**defaults))
+    parser = _build_common_options(is_plugin=True)
+    arguments, rest = parser.parse_known_args(words, argparse.Namespace(**defaults, parser=parser))
     arguments.definition = Command(" ".join(rest), "list the stores", _LIST_STORES)
     names = ["", *(command.name for command in list_commands(is_plugin=True) if command.takes_store)]
     return arguments if arguments.definition.name in names else None
@@ -112,7 +114,7 @@ def _build_parser(selected: Sequence[Command], *, is_plugin: bool) -> Parser:
     source = "the store's resource and its admin Secret" if is_plugin else "SLKV_URL, SLKV_TOKEN and SLKV_CA_FILE"
     hint = "Without a store's name, it lists the stores." if is_plugin else "`slkv serve` starts a store to try."
     parser = Parser(
-        prog="kubectl slkv" if is_plugin else "slkv",
+        prog=common.prog,
         description=f"Read, write and inspect a SharedLogKV store. Address and credentials come from {source}. {hint}",
         epilog=_EXIT_STATUSES,
         parents=[common],
@@ -145,7 +147,8 @@ def _build_common_options(*, is_plugin: bool) -> Parser:
 
     They have no defaults, because the command's parser would overwrite an option given before the command.
     """
-    parser = Parser(is_plugin=is_plugin, add_help=False, argument_default=argparse.SUPPRESS)
+    name = "kubectl slkv" if is_plugin else "slkv"
+    parser = Parser(prog=name, is_plugin=is_plugin, add_help=False, argument_default=argparse.SUPPRESS)
     add = parser.add_argument_group("options of all commands").add_argument
     add("-o", "--output", **types.one_of("text", "json"), help="format of the output (default: text)")
     summary = f"time for one request with its retries (default: {DEFAULT_TIMEOUT_SECONDS:g}s)"

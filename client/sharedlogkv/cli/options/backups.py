@@ -11,6 +11,7 @@ from sharedlogkv.cli.options.command import Command, Parser, UsageError
 from sharedlogkv.cli.options.scopes import POINT, POINT_FORMS
 from sharedlogkv.cli.points import Point
 from sharedlogkv.cli.records import Arguments, Handler, Needs
+from sharedlogkv.cli.terminal import streams
 
 _LOCATIONS: Final = "a file, `-` for a pipe, s3://BUCKET/KEY, or a folder that ends with /"
 _ENCRYPTION_OPTIONS: Final = {
@@ -163,6 +164,8 @@ def _add_migration(command: Parser, *, etcd_option: str, store_option: str) -> N
 
 def _finish_migration(arguments: argparse.Namespace, _words: Sequence[str]) -> None:
     if not arguments.parser.is_plugin:
+        if f"--url={arguments.url}" in arguments.connection_words:
+            streams.note("warning: --url is not used, because --from and --to name both sides")
         arguments.url = ",".join(arguments.store_urls)
 
 

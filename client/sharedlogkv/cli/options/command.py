@@ -3,14 +3,18 @@
 import argparse
 import re
 from collections.abc import Callable, Sequence
-from typing import Any, NamedTuple, NoReturn
+from typing import Any, Final, NamedTuple, NoReturn
 
 from sharedlogkv.cli.records import Arguments, Handler, Invocation
+from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import escape_text
+
+_SECRET: Final = r"(?i)(?<=AGE-SECRET-KEY-)[\w-]+|(?<=://)[^/\s]+(?=@)"
+"""A private key, or the login in a URL. Messages that quote arguments leave them out."""
 
 
 class UsageError(Exception):
-    """The arguments do not fit together. The command prints its usage and this message, and ends with status 2."""
+    """The arguments do not fit together. The command prints this message, and ends with status 2."""
 
 
 class Parser(argparse.ArgumentParser):
@@ -30,10 +34,20 @@ class Parser(argparse.ArgumentParser):
         self.suffix_option: str | None = None
         self.program_hint: str | None = None
         self._hint = ""
+        parents = settings.get("parents")  # a common option may stand both before and after the command
+        self._given: dict[argparse.Action, list[str]] = parents[0]._given if parents else {}
 
     def error(self, message: str) -> NoReturn:
-        """End with a message that is safe for a terminal. argparse quotes surplus arguments as they are."""
-        super().error(escape_text(message + self._hint))
+        """End with the cause alone, made safe for a terminal. argparse quotes surplus arguments as they are."""
+        cause = escape_text(re.sub(_SECRET, "...", message) + self._hint)
+        self.exit(2, f"{self.prog}: error: {cause}\nSee `{self.prog} --help` for the usage.\n")
+
+    def warn_of_repeats(self) -> None:
+        """Name each value that a repetition of its option has replaced. Scripts may rely on the last one winning."""
+        for action, values in self._given.items():
+            for value in (each for each in values if each not in ("", values[-1])):
+                unused = f"{'/'.join(action.option_strings)} {re.sub(_SECRET, '...', value)}"
+                streams.note(f"warning: {unused} is not used, because the option is repeated and the last one wins")
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
         """Parse the words, after `trailing_option` and `suffix_option` have moved to where argparse needs them."""
@@ -46,10 +60,15 @@ class Parser(argparse.ArgumentParser):
                 words[at - 1 : at + 1] = [f"{self.suffix_option}={words[at - 1]}"]
         self._hint = f"; {self.program_hint}" if self.program_hint and "--" not in words else ""
         arguments, rest = super().parse_known_args(words, namespace)
-        if rest and self.program_hint:
+        if rest and self.get_default("parser") is self:  # so that the advice names the command
             self.error(f"unrecognized arguments: {' '.join(rest)}")
         self._hint = ""
         return arguments, rest
+
+    def _get_values(self, action: argparse.Action, arg_strings: list[str]) -> Any:
+        if isinstance(action, argparse._StoreAction):
+            self._given.setdefault(action, []).append(" ".join(arg_strings))
+        return super()._get_values(action, arg_strings)
 
     def _match_arguments_partial(self, actions: Sequence[argparse.Action], arg_strings_pattern: str) -> list[int]:
         """Let an optional positional argument follow an option, as in `put KEY --ttl 5 VALUE`.
