@@ -29,7 +29,7 @@ _MONTHS: Final = "january february march april may june july august september oc
 _WEEKDAYS: Final = "monday tuesday wednesday thursday friday saturday sunday"
 _ISO_DATE: Final = r"\d{4}-\d\d-\d\d|\d{8}t"
 _TIME_OF_DAY: Final = r"(?<![\d:+-])(\d\d?)(?::(\d\d)(?::(\d\d)(?:[.,](\d+))?)?|(?= ?[ap]\.?m))(?: ?([ap])\.?m\b\.?)?"
-_OFFSET: Final = r"(?<!\S)(?:utc|gmt)?([+-])(\d\d?):?(\d\d)?(?!\S)"
+_OFFSET: Final = r"(?<!\S)(?:utc|gmt)?([+-])(\d\d?):?(\d\d)?(?::(\d\d))?(?!\S)"
 
 
 class UnclearMoment(ValueError):
@@ -124,7 +124,8 @@ def _take_zone(rest: _Remainder) -> tzinfo | None:
             raise UnclearMoment(f"has the unknown time zone {found[0]}; write an offset such as +01:00") from None
     if found := rest.take(_OFFSET):
         rest.take(r"(?-i:\b(?!MAY)[A-Z]{3,4}\b)")  # Go prints the abbreviation beside the offset
-        return timezone(timedelta(hours=int(found[2]), minutes=int(found[3] or 0)) * (-1 if found[1] == "-" else 1))
+        offset = timedelta(hours=int(found[2]), minutes=int(found[3] or 0), seconds=int(found[4] or 0))
+        return timezone(offset * (-1 if found[1] == "-" else 1))
     if rest.take(r"\b(z|utc|gmt)\b"):
         return UTC
     for name, seconds_west in zip(system_time.tzname, (system_time.timezone, system_time.altzone), strict=True):
