@@ -18,7 +18,7 @@ def test_a_found_key_is_changed_and_the_change_arrives_in_a_second_window(store,
     first.click("button", "Save")
 
     second.expect("#value", "on")
-    second.expect(".changes .name", "flags/Dark-mode")
+    second.expect(".changes li:first-child .name", "flags/Dark-mode")
     assert store.get("flags/Dark-mode") == b"on"
     store.transact({"delete": "users/ada"}, {"put": "flags/darker", "value": ""})
     second.expect(NAMES, "flags/", "Dark-mode", "beta", "darker")

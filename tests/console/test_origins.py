@@ -16,10 +16,10 @@ def test_a_key_its_history_and_the_changes_name_the_user_and_the_time(store, log
     window.see("Live")
     window.fill("#value", "2")
     window.click("button", "Save")
-    window.expect(".author", "by shop", "by shop", "by admin", "by shop")
+    window.expect("main .author, .changes li:first-child .author", "by shop", "by shop", "by admin", "by shop")
 
     (item,) = orjson.loads(store.send("GET", "/v1/kv")[1])["items"]
-    newest = ".facts time, .history li:first-child time, .changes time"
+    newest = ".facts time, .history li:first-child time, .changes li:first-child time"
     assert (
         window.tab.evaluate(f"[...document.querySelectorAll('{newest}')].map(each => each.dateTime)")
         == [item["time"]] * 3

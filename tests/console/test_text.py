@@ -14,7 +14,7 @@ def test_a_key_and_a_value_full_of_html_are_shown_as_text(store, log_in) -> None
     window = log_in(key=quote(HTML))
     window.see("Live")
     store.put(HTML, value)
-    window.expect("#tree .name, main h1, .changes .name", HTML, HTML, HTML)
+    window.expect("#tree .name, main h1, .changes li:first-child .name", HTML, HTML, HTML)
     window.expect("#value", value)
     window.expect(".history li:first-child .line", "-<i>old</i>", f"+{value}")
     window.click("button", "Delete")
@@ -143,7 +143,7 @@ def test_hidden_characters_are_marked_and_a_new_name_keeps_them_after_a_warning(
     window = log_in(key="host%20")
     window.see("Live")
     store.put("host ", " o\u200bn\t \n")
-    window.expect("#tree .name, main h1, .changes .name", "host", r"host\x20", r"host\x20", r"host\x20")
+    window.expect("#tree .name, main h1, .changes li:first-child .name", "host", r"host\x20", r"host\x20", r"host\x20")
     window.expect(".code :is(.spaces, .framed, .tab)", " ", "\u200b", "\t", " ")
     window.expect(
         ".hidden-text", "Line 1 has a zero-width space.", "It begins with a space.", "It ends with a line break."

@@ -1,4 +1,4 @@
-// The changes that have arrived since the page was opened.
+// The latest changes of all readable keys.
 
 import { linkToKey } from "./address.js";
 import { toEscaped } from "./bytes.js";

@@ -10,6 +10,42 @@ const STALE_MS = 10_000;
 const BUSY_SIZE = 1 << 20;
 const BUSY_REST_MS = 2000;
 
+// The search for earlier changes ends after this many characters.
+const EARLIER_SIZE = 8 << 20;
+const SPAN_FACTOR = 4;
+
+/** Return the last changes of a line of a watch. A replica of an earlier release sends no time. */
+const listChanges = ({ events, revision, time, user }) =>
+  events.slice(-RECENT_CHANGES).map(({ key, current }) => ({ key, revision, isDeletion: current === null, time, user }));
+
+/**
+ * Yield the changes up to the revision `until` from the replica's history, in parts that go back in time.
+ *
+ * A watch only reads forward, and the history may be large. So each part is a watch over a longer span of revisions.
+ */
+async function* readBackwards(api, until, signal) {
+  let size = 0;
+
+  async function readAfter(from) {
+    let changes = [];
+    for await (const line of api.watch({ from }, signal)) {
+      if (line.revision <= until) changes = [...changes, ...listChanges(line)].slice(-RECENT_CHANGES);
+      size += line.size;
+      if (line.revision >= until) return changes;
+      if (size > EARLIER_SIZE) return []; // without its end, the part would leave a hole
+    }
+  }
+
+  try {
+    for (let span = 1; until > 0 && size <= EARLIER_SIZE; until -= span, span *= SPAN_FACTOR) {
+      yield await readAfter(Math.max(0, until - span));
+    }
+  } catch (problem) {
+    if (problem.kind !== "history-gone") throw problem;
+    yield await readAfter("oldest");
+  }
+}
+
 export class Feed {
   /** "connecting", "live", "stale" (the replica lags), "busy" (changes are skipped) or "offline". */
   state = "connecting";
@@ -59,14 +95,11 @@ export class Feed {
     let second = { began: performance.now(), size: 0 };
     let state = this.state === "busy" ? "busy" : "live";
     for await (const line of this.#api.watch({ from: this.#resumeFrom }, signal)) {
+      if (this.revision === null) this.#addEarlier(line.revision, signal);
       this.revision = this.#resumeFrom = line.revision;
       if ("stalenessMs" in line && !(isFirst && state === "busy"))
         state = line.stalenessMs > STALE_MS ? "stale" : "live";
-      // A replica of an earlier release sends no time.
-      const { revision, time = new Date().toISOString(), user } = line;
-      for (const { key, current } of line.events.slice(-RECENT_CHANGES)) {
-        this.#remember({ key, revision, isDeletion: current === null, time, user });
-      }
+      for (const change of listChanges({ time: new Date().toISOString(), ...line })) this.#remember(change);
       this.#publish(state, isFirst ? null : line.events.map((event) => event.key));
       isFirst = false;
       if (performance.now() - second.began > 1000) second = { began: performance.now(), size: 0 };
@@ -75,9 +108,26 @@ export class Feed {
     }
   }
 
+  /** Fill `recent` with the changes up to `revision`, at which the watch of the page has begun. */
+  async #addEarlier(revision, signal) {
+    const prepend = (changes) => {
+      const earlier = changes.map((change) => ({ ...change, id: this.#nextId++ }));
+      this.recent = [...earlier, ...this.recent].slice(-RECENT_CHANGES);
+      this.#publish(this.state, [], this.problem);
+    };
+    try {
+      for await (const changes of readBackwards(this.#api, revision, signal)) {
+        prepend(changes);
+        if (this.recent.length === RECENT_CHANGES) return;
+      }
+    } catch {
+      if (!signal.aborted) prepend([{ isGap: true }]);
+    }
+  }
+
   #skipAhead() {
     this.#resumeFrom = undefined;
-    if (this.recent.length && !this.recent.at(-1).isGap) this.#remember({ isGap: true });
+    if (this.revision !== null && !this.recent.at(-1)?.isGap) this.#remember({ isGap: true });
   }
 
   #remember(change) {
