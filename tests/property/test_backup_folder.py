@@ -25,7 +25,7 @@ from sharedlogkv.cli.backup.locations import Location
 from sharedlogkv.cli.backup.storage import StoredFile
 from sharedlogkv.cli.backup.summary import Summary
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
-from sharedlogkv.cli.past.states import Present
+from sharedlogkv.client.backups import Present
 from tests.support import virtual_time
 
 FOLDER = "folder/"

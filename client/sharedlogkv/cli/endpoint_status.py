@@ -2,7 +2,7 @@
 
 import asyncio
 import dataclasses
-from typing import Any, Final
+from typing import Any
 
 from sharedlogkv.cli.connection import Connection, translate_error
 from sharedlogkv.cli.errors import CommandFailed
@@ -10,10 +10,8 @@ from sharedlogkv.cli.records import Arguments
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import format_lag, format_table
 from sharedlogkv.client import StoreError
+from sharedlogkv.client.consistency import UNUSED_PREFIX
 from sharedlogkv.client.model import parse_token
-
-UNUSED_PREFIX: Final = b"\xff\xff\xff\xff"
-"""A prefix that is unlikely to have keys. Listing it transfers no values, and needs `read` on any one prefix."""
 
 
 async def show_endpoints(connection: Connection, arguments: Arguments) -> None:

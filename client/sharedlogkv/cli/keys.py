@@ -8,21 +8,22 @@ from sharedlogkv.cli import results
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.options.keys import DeleteArguments, ListArguments, PutArguments, TransactionArguments
 from sharedlogkv.cli.points import describe_point
-from sharedlogkv.cli.reads import read_with_consistency, require_revision
+from sharedlogkv.cli.reads import advise_in_outage
 from sharedlogkv.cli.results import show
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.progress_bar import show_progress
 from sharedlogkv.cli.transaction_input import parse_transaction
-from sharedlogkv.client import Delete, Forbidden, HistoryGone, Refused, ResultsLost, Snapshot, Store
+from sharedlogkv.client import Delete, Forbidden, HistoryGone, Item, Refused, ResultsLost, Snapshot, Store
+from sharedlogkv.client.consistency import read_latest, require_revision
+from sharedlogkv.client.model import parse_item
 
 
 async def get(store: Store, arguments: ListArguments) -> None:
     """Run `slkv get`."""
     scope, when = arguments.scope, "does not exist"
     if arguments.at is None and arguments.output != "json":
-        item = await read_with_consistency(
-            arguments.consistency, lambda level: store.get(scope.name, consistency=level)
-        )
+        with advise_in_outage(arguments.consistency):
+            item = await read_latest(lambda level: store.get(scope.name, consistency=level), arguments.consistency)
     else:  # a list also has the time and the user
         snapshot = await _read_snapshot(store, arguments)
         if snapshot.access_filter is not None:
@@ -114,20 +115,26 @@ async def list_keys(store: Store, arguments: ListArguments) -> None:
 
 async def _read_snapshot(store: Store, arguments: ListArguments) -> Snapshot:
     """Return the keys that `get` or `ls` shows. A moment or a forgotten revision needs the log."""
-    scope, at = arguments.scope, arguments.at
+    scope, at, chosen = arguments.scope, arguments.at, arguments.consistency
     if not isinstance(at, datetime):
         read = partial(store.list, scope.name, start=arguments.start, end=scope.end or arguments.end, revision=at)
-        await require_revision(store, arguments.consistency, at)
         try:
-            return await read_with_consistency(
-                arguments.consistency, lambda level: read(limit=arguments.limit, consistency=level)
-            )
+            with advise_in_outage(chosen):
+                await require_revision(store, chosen, at)
+                return await read_latest(lambda level: read(limit=arguments.limit, consistency=level), chosen)
         except HistoryGone:
             if at is None:
                 raise
-    from sharedlogkv.cli.past.snapshots import read_past_snapshot  # noqa: PLC0415 -- it would slow each start
+    from sharedlogkv.cli.past.reading import open_past  # noqa: PLC0415 -- it would slow each start
 
-    return await read_past_snapshot(store, arguments)
+    with open_past(store, scope) as past:
+        state, items = await past.read_state(at), list[Item]()
+        async for key, document in state:
+            if len(items) == arguments.limit or (arguments.end is not None and key >= arguments.end):
+                break
+            if key >= (arguments.start or b""):
+                items.append(parse_item(document))
+    return Snapshot(state.revision, tuple(items))
 
 
 def _describe_at(arguments: ListArguments, snapshot: Snapshot) -> str:

@@ -1,5 +1,6 @@
 """The HTTP requests that the client sends, and their answers."""
 
+import asyncio
 import json
 import uuid
 from collections.abc import Callable, Mapping
@@ -9,6 +10,7 @@ from urllib.parse import quote
 
 import aiohttp
 
+from sharedlogkv.client.errors import Unavailable, build_error
 from sharedlogkv.client.model import NO_VERSION, Json, to_bytes
 
 Query: TypeAlias = Mapping[str, str | bytes | int | None]
@@ -48,10 +50,41 @@ class Request:
 
 @dataclass(frozen=True, slots=True)
 class OpenBody:
-    """The endless body of a watch. `close` ends its connection; call it once."""
+    """The streamed body of a watch or a scan. `close` ends its connection; call it once."""
 
     content: aiohttp.StreamReader
     close: Callable[[], None]
+    _buffer: bytearray = field(default_factory=bytearray)
+
+    async def read_line(self, subject: str, timeout_seconds: float) -> tuple[Json, int]:
+        """Return the next line, of any length, and its size in bytes. `subject` names the stream in errors.
+
+        Raises:
+            Unavailable: the connection has ended, or has been silent for the timeout.
+            StoreError: the line is the replica's last line, with an error.
+        """
+        searched = 0
+        while (end := self._buffer.find(b"\n", searched)) < 0:
+            searched = len(self._buffer)
+            try:
+                chunk = await self._read_chunk(timeout_seconds)
+            except (aiohttp.ClientError, OSError) as cause:
+                raise Unavailable(f"the connection of {subject} failed: {str(cause) or 'it is silent'}") from cause
+            if not chunk:
+                raise Unavailable(f"the replica ended {subject}")
+            self._buffer.extend(chunk)
+        text = self._buffer[:end]
+        del self._buffer[: end + 1]
+        return parse_line(text), end
+
+    async def _read_chunk(self, timeout_seconds: float) -> bytes:
+        try:
+            async with asyncio.timeout(timeout_seconds):
+                return await self.content.readany()
+        except TimeoutError:  # The timer also fires if the program has blocked the loop while lines arrived.
+            if chunk := self.content.read_nowait():
+                return chunk
+            raise
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,3 +130,11 @@ class Answer:
 def percent_encode(data: str | bytes) -> str:
     """Return a key as one segment of a path, or as a value in a query."""
     return quote(to_bytes(data), safe="")
+
+
+def parse_line(text: bytes | bytearray) -> Json:
+    """Parse a line of a stream, or raise the error in it."""
+    line: Json = json.loads(text)
+    if "error" in line:
+        raise build_error(line["error"].get("status", 500), line["error"])
+    return line

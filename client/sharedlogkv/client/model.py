@@ -5,6 +5,7 @@ Arguments accept both types.
 """
 
 import base64
+import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -110,6 +111,11 @@ def to_bytes(data: str | bytes) -> bytes:
 def to_key(data: str | bytes) -> str:
     """Return a key as `str`, with surrogates for bytes that are not UTF-8."""
     return to_bytes(data).decode("utf-8", "surrogateescape")
+
+
+def encode_json(document: object) -> bytes:
+    """Return compact JSON in UTF-8."""
+    return json.dumps(document, ensure_ascii=False, check_circular=False, separators=(",", ":")).encode()
 
 
 def build_member(name: str, data: str | bytes) -> dict[str, Any]:

@@ -1,17 +1,13 @@
 """One answer to `GET /v1/watch`, read line by line."""
 
 import asyncio
-import json
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final, Self
 
-import aiohttp
-
-from sharedlogkv.client.errors import Unavailable, build_error
 from sharedlogkv.client.key_ranges import KeyRange
-from sharedlogkv.client.messages import Answer, Query, Request
+from sharedlogkv.client.messages import Answer, Query, Request, parse_line
 from sharedlogkv.client.model import Json, parse_token, to_bytes
 from sharedlogkv.client.transport import Transport
 
@@ -67,14 +63,13 @@ class WatchConnection:
         self.sent_at = time.monotonic() - (asyncio.get_running_loop().time() - answer.sent_at)
         self.log_id, _ = parse_token(answer.headers["SLKV-Token"])
         self.access_filter = answer.headers.get("SLKV-Filter")
-        self.first_line = _parse_line(answer.body)
+        self.first_line = parse_line(answer.body)
         self._body = answer.rest
         self._is_closed = False
         self._progress_seconds = progress_seconds
         self._last_progress_at = self.sent_at
         if "stalenessMs" not in self.first_line:  # The first progress line is due at once.
             self._last_progress_at -= progress_seconds * PROGRESS_TOLERANCE
-        self._buffer = bytearray()
 
     @classmethod
     async def open(cls, transport: Transport, selection: Selection, start: Query) -> Self:
@@ -96,34 +91,8 @@ class WatchConnection:
             raise
 
     async def read_line(self) -> tuple[Json, int]:
-        """Return the next line, of any length, and its size in bytes.
-
-        Raises:
-            Unavailable: the connection has ended, or two progress lines are missing.
-            StoreError: the line is the replica's last line, with an error.
-        """
-        searched = 0
-        while (end := self._buffer.find(b"\n", searched)) < 0:
-            searched = len(self._buffer)
-            try:
-                chunk = await self._read_chunk()
-            except (aiohttp.ClientError, OSError) as cause:
-                raise Unavailable(f"the connection of the watch failed: {str(cause) or 'it is silent'}") from cause
-            if not chunk:
-                raise Unavailable("the replica ended the watch")
-            self._buffer += chunk
-        text = self._buffer[:end]
-        del self._buffer[: end + 1]
-        return _parse_line(text), end
-
-    async def _read_chunk(self) -> bytes:
-        try:
-            async with asyncio.timeout(2 * self._progress_seconds + 1):
-                return await self._body.content.readany()
-        except TimeoutError:  # The timer also fires if the program has blocked the loop while lines arrived.
-            if chunk := self._body.content.read_nowait():
-                return chunk
-            raise
+        """Return the next line as `OpenBody.read_line` does. It fails if two progress lines are missing."""
+        return await self._body.read_line("the watch", 2 * self._progress_seconds + 1)
 
     def estimate_progress_time(self) -> float:
         """Return the estimated monotonic time at which the replica sent the progress line that was just read.
@@ -139,10 +108,3 @@ class WatchConnection:
         if not self._is_closed:
             self._is_closed = True
             self._body.close()
-
-
-def _parse_line(text: bytes | bytearray) -> Json:
-    line: Json = json.loads(text)
-    if "error" in line:
-        raise build_error(line["error"].get("status", 500), line["error"])
-    return line

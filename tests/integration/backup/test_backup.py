@@ -18,8 +18,8 @@ import pytest
 from sharedlogkv.cli.backup.file_format import BackupReader, BackupWriter
 from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.errors import ExitStatus
-from sharedlogkv.cli.origins import split_origins
 from sharedlogkv.client import HistoryGone
+from sharedlogkv.client.past.pages import split_origins
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES
 from sharedlogkv_replica.core.writes.branch_rules import request_limit_bytes
 from sharedlogkv_replica.core.writes.write_mode import WriteMode

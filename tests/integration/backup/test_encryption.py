@@ -30,8 +30,8 @@ KILLED_BEFORE_THE_END = """
 import signal
 from sharedlogkv.cli import __main__
 from sharedlogkv.cli.backup.file_format import BackupWriter
-from sharedlogkv.cli.backup.restore import _Run
-BackupWriter.finish = _Run.finish = lambda *_: signal.raise_signal(signal.SIGKILL)
+from sharedlogkv.client.restores import Restore
+BackupWriter.finish = Restore.finish = lambda *_: signal.raise_signal(signal.SIGKILL)
 __main__.main()
 """
 

@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from sharedlogkv.cli.__main__ import run
-from sharedlogkv.cli.backup.restore import _Run
+from sharedlogkv.client.restores import Restore
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.support.replica.contents import fill, read_contents, with_store
 from tests.support.replica.http import LOOPBACK, serving_in_a_thread
@@ -20,8 +20,8 @@ KEYS = 2000  # with one more, they take three requests, whatever the size of the
 KILLED_BEFORE_THE_END = """
 import signal
 from sharedlogkv.cli import __main__
-from sharedlogkv.cli.backup.restore import _Run
-_Run.finish = lambda *_: signal.raise_signal(signal.SIGKILL)
+from sharedlogkv.client.restores import Restore
+Restore.finish = lambda *_: signal.raise_signal(signal.SIGKILL)
 __main__.main()
 """
 
@@ -44,7 +44,7 @@ def backup(tmp_path_factory):
 
 def after_request(monkeypatch, number, action):
     """Call `action` when the store has answered this request of a restore."""
-    send, numbers = _Run._send, itertools.count(1)
+    send, numbers = Restore._send, itertools.count(1)
 
     async def send_and_act(*arguments):
         answer = await send(*arguments)
@@ -52,7 +52,7 @@ def after_request(monkeypatch, number, action):
             action()
         return answer
 
-    monkeypatch.setattr(_Run, "_send", send_and_act)
+    monkeypatch.setattr(Restore, "_send", send_and_act)
 
 
 def die():

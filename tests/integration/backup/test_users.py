@@ -10,9 +10,9 @@ import pytest
 
 from sharedlogkv.cli.backup.file_format import BackupWriter
 from sharedlogkv.cli.backup.header import AccountSummary, Header
-from sharedlogkv.cli.backup.restore import _Run
 from sharedlogkv.cli.errors import ExitStatus
 from sharedlogkv.client import Unavailable
+from sharedlogkv.client.restores import Restore
 from tests.support.replica.access import build_policy, build_user, token_of
 from tests.support.replica.accounts import basic, password_of
 from tests.support.replica.contents import fill, read_values
@@ -207,7 +207,7 @@ def interrupt_restore(slkv, closed_backup, monkeypatch):
 
     def interrupt(target, **variables):
         with monkeypatch.context() as patches:
-            patches.setattr(_Run, "finish", fail)
+            patches.setattr(Restore, "finish", fail)
             assert slkv(target.url, "restore", closed_backup, **variables).status == ExitStatus.UNAVAILABLE
 
     return interrupt
@@ -244,12 +244,12 @@ def test_a_cancelled_restore_leaves_the_users_of_the_store(start, slkv, interrup
 
 
 def test_a_last_step_that_is_sent_again_explains_its_refusal(start, slkv, closed_backup, monkeypatch):
-    send = _Run._send
+    send = Restore._send
 
     async def send_twice(*arguments):
         await send(*arguments)
         return await send(*arguments)
 
-    monkeypatch.setattr(_Run, "_send", send_twice)
+    monkeypatch.setattr(Restore, "_send", send_twice)
     notes = slkv(start().url, "restore", closed_backup).notes
     assert ("the store now needs a login" in notes, "serves nobody" in notes) == (True, False)

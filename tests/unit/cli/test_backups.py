@@ -9,7 +9,7 @@ import pytest
 from sharedlogkv.cli.backup.file_format import BackupReader, BackupWriter, encode_json
 from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.errors import CommandFailed
-from sharedlogkv.cli.origins import Page
+from sharedlogkv.client.past.pages import Page
 
 LINE = {"items": [{"key": '"items":[]', "value": "ä\n/", "version": 2}], "origins": [{"user": "ada"}]}
 PAGE = {"revision": 2, **LINE, "cursor": "2.YQ", "replica": 'ö}],"items":[]'}

@@ -3,13 +3,13 @@
 import asyncio
 import json
 import math
+from types import SimpleNamespace
 
 import pytest
 
-from sharedlogkv.cli.backup.header import Header
-from sharedlogkv.cli.backup.restore import _Run
 from sharedlogkv.client import Unavailable
 from sharedlogkv.client.messages import Answer
+from sharedlogkv.client.restores import Restore
 
 PAGES = [("leases", [0]), ("leases", [1]), ("items", [2]), ("items", [3]), ("items", [4])]
 
@@ -36,7 +36,7 @@ class Target:
 
     async def load(self):
         try:
-            await _Run(self, Header(1, "", 3)).load(PAGES, lambda _: None)
+            await Restore(SimpleNamespace(transport=self)).load(PAGES, lambda _: None)
         finally:
             assert not self.in_flight
 

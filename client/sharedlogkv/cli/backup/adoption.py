@@ -14,14 +14,13 @@ from sharedlogkv.cli.backup.header import NO_STORE
 from sharedlogkv.cli.backup.retention import SKIP_REVISIONS
 from sharedlogkv.cli.errors import CommandFailed
 from sharedlogkv.client import HistoryGone
-from sharedlogkv.client.messages import Request
-from sharedlogkv.client.model import PAGE_ITEMS, Json, parse_member
-from sharedlogkv.client.transport import Transport
+from sharedlogkv.client.backups import BackupSource
+from sharedlogkv.client.model import Json, parse_member
 
 _SAMPLE_BYTES: Final = 4 << 20
 
 
-async def find_adopted_revision(transport: Transport, folder: Folder, *, store_id: str, revision: int) -> int:
+async def find_adopted_revision(source: BackupSource, folder: Folder, *, store_id: str, revision: int) -> int:
     """Return `Header.adopted_revision` for a new backup of the store, which is at `revision`."""
     adopters = [each.header for each in folder.backups if each.header.adopted_revision]
     if any(header.store != store_id for header in adopters):
@@ -31,26 +30,21 @@ async def find_adopted_revision(transport: Transport, folder: Folder, *, store_i
     newest = max(unnamed, key=lambda each: each.order, default=None)
     if newest is None or not 0 <= revision - newest.header.revision < SKIP_REVISIONS:
         return adopted
-    return newest.header.revision if await _is_of_store(transport, folder, newest) else adopted
+    return newest.header.revision if await _is_of_store(source, folder, newest) else adopted
 
 
-async def _is_of_store(transport: Transport, folder: Folder, backup: Backup) -> bool:
+async def _is_of_store(source: BackupSource, folder: Folder, backup: Backup) -> bool:
     location = folder.location.text + backup.name
     try:
         saved = parse_first_items(folder.location.storage.read_head(location, _SAMPLE_BYTES) or b"")
     except CommandFailed:
         return False
     try:
-        past = await _list_first_items(transport, backup.header.revision)
+        past = await source.list_first_items(backup.header.revision)
     except HistoryGone:
-        return _have_common_history(saved, await _list_first_items(transport, None))
+        return _have_common_history(saved, await source.list_first_items(None))
     count = min(len(saved), len(past))
     return saved[:count] == past[:count] and (count > 0 or not (past or backup.header.expected_keys))
-
-
-async def _list_first_items(transport: Transport, revision: int | None) -> list[Json]:
-    query = {"revision": revision, "limit": PAGE_ITEMS, "consistency": "eventual"}
-    return list((await transport.call(Request("GET", "/v1/backup/keys", query))).json()["items"])
 
 
 def _have_common_history(saved: Sequence[Json], present: Sequence[Json]) -> bool:

@@ -27,8 +27,8 @@ from sharedlogkv.cli.backup.age_stream import AgeStream, BadAgeStream, OtherReci
 from sharedlogkv.cli.backup.header import ACCOUNTS_VERSION, ENCRYPTED_VERSION, FIRST_VERSION, FORMAT, Header
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.migration import snapshot_file
-from sharedlogkv.cli.origins import Page, join_origins, split_origins
-from sharedlogkv.client.model import Json
+from sharedlogkv.client.model import Json, encode_json
+from sharedlogkv.client.past.pages import Page, join_origins, split_origins
 
 HEAD_BYTES: Final = 16 << 10
 """This much of a file contains its first line."""
@@ -135,11 +135,6 @@ def _cut_line(page: Page) -> bytes:
     if not body.startswith(head) or not body.endswith(tail):
         return b""
     return b"".join((b"{", memoryview(body)[len(head) : -len(tail)], b"}\n"))
-
-
-def encode_json(document: object) -> bytes:
-    """Return compact JSON in UTF-8."""
-    return json.dumps(document, ensure_ascii=False, check_circular=False, separators=(",", ":")).encode()
 
 
 class BackupReader:

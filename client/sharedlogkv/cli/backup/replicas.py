@@ -6,29 +6,23 @@ each URL is tried with many connections.
 
 import asyncio
 import contextlib
-import functools
 import time
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
-from typing import Final, NamedTuple, Self, TypeAlias
+from typing import Final, NamedTuple, Self
 
-from sharedlogkv.cli.backup.header import ENCRYPTED_VERSION
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.terminal import streams
-from sharedlogkv.client import Refused, StoreError, Unavailable
-from sharedlogkv.client.messages import Answer, Request
-from sharedlogkv.client.model import Json, parse_token
+from sharedlogkv.client import StoreError, Unavailable
+from sharedlogkv.client.backups import BackupSource, Connect, Present
+from sharedlogkv.client.model import parse_token
 from sharedlogkv.client.retries import ATTEMPTS_PER_TIMEOUT
-from sharedlogkv.client.transport import Transport
 
 CONNECTIONS_PER_URL: Final = 32
 """They miss a given one of three replicas twice in a million backups, and one of five once in a thousand."""
 
 _CONCURRENT_CONNECTIONS: Final = 8
 _RETRY_SECONDS: Final = 0.5
-
-Connect: TypeAlias = Callable[[], contextlib.AbstractAsyncContextManager[Transport]]
-"""Yields a transport that stays with one replica."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,12 +44,11 @@ class MapState:
     position: int = 0
 
     @classmethod
-    def parse(cls, summary: Json, token: str) -> Self:
+    def parse(cls, present: Present) -> Self:
         """Parse an answer of `GET /v1/backup`. Earlier releases name only a problem."""
+        summary, (log_id, _) = present.document, parse_token(present.token)
         state = summary.get("map") or {"complete": summary.get("problem", "") in ("", "WritesLost"), "lastCopy": False}
-        return cls(
-            parse_token(token)[0], summary["revision"], state["complete"], state["lastCopy"], summary.get("position", 0)
-        )
+        return cls(log_id, summary["revision"], state["complete"], state["lastCopy"], summary.get("position", 0))
 
     def is_better_than(self, other: "MapState") -> bool:
         """Compare two maps. Raises `CommandFailed` for maps of two stores, unless only one of them is a last copy."""
@@ -70,38 +63,13 @@ class MapState:
 
 class _Candidate(NamedTuple):
     state: MapState
-    transport: Transport
+    source: BackupSource
     connection: contextlib.AsyncExitStack
 
 
-def list_connections(transport: Transport) -> list[Connect]:
-    """Return the connections that find the replicas behind the URLs of a client."""
-    urls = [functools.partial(transport.pin, endpoint) for endpoint in range(transport.endpoints.count)]
-    return [connect for connect in urls for _ in range(CONNECTIONS_PER_URL)]
-
-
-async def ask_summary(transport: Transport, *, consistency: str | None, accounts: str) -> Answer:
-    """Send `GET /v1/backup`. Replicas of earlier releases refuse `format`, and the earliest ones `accounts` too."""
-    query: dict[str, str | int | None] = {"consistency": consistency, "accounts": accounts, "format": ENCRYPTED_VERSION}
-    for newest in ("format", "accounts"):
-        try:
-            return await transport.call(Request("GET", "/v1/backup", query))
-        except Refused as error:
-            if error.code != "bad-request":
-                raise
-        del query[newest]
-    return await transport.call(Request("GET", "/v1/backup", query))
-
-
-async def read_summary(transport: Transport, *, accounts: str) -> tuple[Json, MapState]:
-    """Return the answer of `GET /v1/backup` from a replica's memory."""
-    answer = await ask_summary(transport, consistency="eventual", accounts=accounts)
-    return answer.json(), MapState.parse(answer.json(), answer.headers["SLKV-Token"])
-
-
 @contextlib.asynccontextmanager
-async def open_best_replica(connections: Sequence[Connect], *, timeout_seconds: float) -> AsyncIterator[Transport]:
-    """Yield a transport to the best replica that answers. Without any, raise the error of a connection."""
+async def open_best_replica(connections: Sequence[Connect], *, timeout_seconds: float) -> AsyncIterator[BackupSource]:
+    """Yield the best replica that answers. Without any, raise the error of a connection."""
     deadline = time.monotonic() + timeout_seconds
     async with contextlib.AsyncExitStack() as stack:
         search = _Search(stack, timeout_seconds / ATTEMPTS_PER_TIMEOUT)
@@ -112,7 +80,7 @@ async def open_best_replica(connections: Sequence[Connect], *, timeout_seconds: 
             await asyncio.sleep(_RETRY_SECONDS)
         for problem in sorted(set(map(str, search.errors))):
             streams.note(f"left out a replica, which may have later writes: {problem}")
-        yield best.transport
+        yield best.source
 
 
 def _may_pass(error: StoreError | CommandFailed) -> bool:
@@ -146,12 +114,10 @@ class _Search:
     async def _ask(self, connect: Connect) -> _Candidate | None:
         connection = await self._stack.enter_async_context(contextlib.AsyncExitStack())
         try:
-            transport = await connection.enter_async_context(connect())
-            usual_seconds, transport.timeout_seconds = transport.timeout_seconds, self._answer_seconds
-            _, state = await read_summary(transport, accounts="count")
+            source = await connection.enter_async_context(connect())
+            state = MapState.parse(await source.ask("eventual", timeout_seconds=self._answer_seconds))
         except (StoreError, CommandFailed) as error:
             self.errors.append(error)
             await connection.aclose()
             return None
-        transport.timeout_seconds = usual_seconds
-        return _Candidate(state, transport, connection)
+        return _Candidate(state, source, connection)

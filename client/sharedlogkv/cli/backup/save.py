@@ -1,12 +1,10 @@
 """The command `backup`: streams one revision of a store to its location."""
 
-import contextlib
-import re
 import secrets
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
-from typing import Final, NamedTuple
+from typing import Final
 
 from sharedlogkv.cli.backup.adoption import find_adopted_revision
 from sharedlogkv.cli.backup.age_keys import NO_KEYS, AgeKeys, read_age_keys
@@ -16,57 +14,51 @@ from sharedlogkv.cli.backup.file_format import HEAD_BYTES, NotABackup, open_writ
 from sharedlogkv.cli.backup.folder import Folder, read_folder_if_allowed
 from sharedlogkv.cli.backup.header import NO_STORE, AccountSummary, EventualSource, Header, Origin
 from sharedlogkv.cli.backup.locations import Location, parse_location
-from sharedlogkv.cli.backup.memory_state import MemoryState
-from sharedlogkv.cli.backup.replicas import Connect, ask_summary, list_connections, open_best_replica, read_summary
+from sharedlogkv.cli.backup.replicas import CONNECTIONS_PER_URL, MapState, open_best_replica
 from sharedlogkv.cli.backup.summary import Summary, check_result_file
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.migration.target import MARKER_KEY
 from sharedlogkv.cli.options.backups import BackupArguments
-from sharedlogkv.cli.origins import Page
-from sharedlogkv.cli.past.log_state import open_log_state
-from sharedlogkv.cli.past.states import ListedState, Present, read_pages, recall_refused
-from sharedlogkv.cli.points import Point, format_moment
+from sharedlogkv.cli.past.reading import open_past
+from sharedlogkv.cli.points import format_moment
+from sharedlogkv.cli.reads import advise_in_outage
 from sharedlogkv.cli.scope import ALL_KEYS
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.progress_bar import show_phase
 from sharedlogkv.cli.terminal.text import format_count, shorten
-from sharedlogkv.client import HistoryGone, Store, StoreError, Unavailable
-from sharedlogkv.client.messages import Request, percent_encode
+from sharedlogkv.client import Store
+from sharedlogkv.client.backups import BackupSource, Connect, Content, Present
+from sharedlogkv.client.consistency import read_latest, require_reached
 from sharedlogkv.client.model import PAGE_ITEMS, Json
-from sharedlogkv.client.transport import Transport
 
 _NAME_CHARACTERS: Final = 300  # so that the first line stays within its limit
-_KEYS_PATH: Final = "/v1/backup/keys"
-_OUTAGE_CODES: Final = ("log-unavailable", "no-leader", "read-timeout")
-_READ_ADVICE: Final = re.compile(r"; [^;]*consistency=eventual[^;]*")
-
-
-class _Content(NamedTuple):
-    """The revision of a backup, the number of its keys, and the pages of its keys and leases."""
-
-    revision: int
-    keys: int
-    items: AsyncIterator[Page]
-    leases: AsyncIterator[list[Json]]
 
 
 async def save_backup(store: Store, arguments: BackupArguments) -> None:
     """Run `slkv backup`."""
+    source = BackupSource.of(store)
     if arguments.consistency == "eventual":
-        await save_best_replica(list_connections(store.transport), arguments)
+        await save_best_replica([url for url in source.list_urls() for _ in range(CONNECTIONS_PER_URL)], arguments)
         return
     keys, target = read_age_keys(arguments), _parse_target(arguments)
     # The folder comes first. So a backup in it that is above the present revision proves a loss.
     folder = read_folder_if_allowed(target) if target.is_folder else None
-    transport = store.transport
-    present = await _ask_present(transport, with_accounts=arguments.at is None)
-    present.require_reached(arguments.at)
-    await _note_unfinished_copy(transport)
+    option = "add --consistency eventual" if arguments.at is None else "replace --at by --consistency eventual"
+    with advise_in_outage(None, f"to save a replica's memory without Kafka, {option}"):
+        present = await read_latest(lambda level: source.ask(level, "all" if arguments.at is None else "count"))
+    require_reached(arguments.at, present.document["revision"])
+    await _note_unfinished_copy(source)
     accounts = present.document.get("accounts", {})
     header = _build_header(present, keys, now=datetime.now(UTC), is_past=arguments.at is not None)
     if folder is not None and header.store != NO_STORE:
-        header = await _place_in_folder(transport, folder, header, is_latest=present.consistency is not None)
-    async with _open_content(transport, present, arguments.at) as content:
+        header = await _place_in_folder(source, folder, header, is_latest=present.consistency is not None)
+    with open_past(store, ALL_KEYS) as past:
+        content = await source.read_content(past, present, arguments.at)
+        if content.lacks_past_leases:
+            streams.note(
+                "the log no longer has this point, so the backup has the present leases; "
+                "a key whose lease has ended since then expires soon after a restore"
+            )
         header = replace(header, revision=content.revision, expected_keys=content.keys)
         summary = await _write(target, header, content, accounts, keys, replaces=arguments.replace)
     if target.is_folder:
@@ -78,78 +70,36 @@ async def save_best_replica(connections: Sequence[Connect], arguments: BackupArg
     """Run `slkv backup --consistency eventual` with the replicas that these connections reach."""
     keys, target = read_age_keys(arguments), _parse_target(arguments)
     folder = read_folder_if_allowed(target) if target.is_folder else None
-    async with open_best_replica(connections, timeout_seconds=arguments.timeout_seconds) as transport:
-        summary = await save_replica(transport, target, folder=folder, replaces=arguments.replace, keys=keys)
+    async with open_best_replica(connections, timeout_seconds=arguments.timeout_seconds) as source:
+        summary = await save_replica(source, target, folder=folder, replaces=arguments.replace, keys=keys)
     if target.is_folder:
         summary = clean_up(folder, summary, arguments, problem="")
     summary.show("saved", arguments, is_output_taken=target.is_standard_output)
 
 
 async def save_replica(
-    transport: Transport,
+    source: BackupSource,
     target: Location,
     *,
     folder: Folder | None = None,
     replaces: bool = False,
     keys: AgeKeys = NO_KEYS,
 ) -> Summary:
-    """Save the memory of the replica to which `transport` is pinned. Nothing comes from the log."""
-    document, state = await read_summary(transport, accounts="all")
-    await _note_unfinished_copy(transport)
+    """Save the memory of the replica to which `source` is pinned. Nothing comes from the log."""
+    present = await source.ask("eventual", "all")
+    document, state = present.document, MapState.parse(present)
+    await _note_unfinished_copy(source)
     name = shorten(document.get("replica", ""), _NAME_CHARACTERS)
-    header = _build_header(Present(document, "eventual"), keys, now=datetime.now(UTC), is_past=False)
+    header = _build_header(present, keys, now=datetime.now(UTC), is_past=False)
     header = replace(header, eventual=EventualSource(name, state.is_complete, document.get("problem", "")))
     if folder is not None and header.store != NO_STORE:
         header = replace(header, store=find_store_id(folder.backups, header.store, None))
-    memory = MemoryState(transport, document)
-    content = _Content(memory.revision, header.expected_keys, memory.read_keys(), memory.read_leases())
+    content = source.read_memory(present)
     return await _write(target, header, content, document.get("accounts", {}), keys, replaces=replaces)
 
 
-@contextlib.asynccontextmanager
-async def _open_content(transport: Transport, present: Present, point: Point | None) -> AsyncIterator[_Content]:
-    """Yield the content at `point`; None is the present. The log is asked first, because only it has past leases."""
-    if point is None:
-        yield _list_content(transport, present, present.revision, present.document["keys"])
-        return
-    async with contextlib.AsyncExitStack() as stack:
-        try:
-            opening = open_log_state(transport, ALL_KEYS, point, consistency=present.consistency)
-            past = await stack.enter_async_context(opening)
-            pages = (Page({"items": items}) async for items in past.read_items())
-            content = _Content(past.revision, past.count_keys(), pages, past.read_leases())
-        except HistoryGone as refusal:
-            content = await _recall_content(transport, present, point, refusal)
-        yield content
-
-
-async def _recall_content(transport: Transport, present: Present, point: Point, refusal: HistoryGone) -> _Content:
-    """Return the content at a point that the log has refused, from the replica's history; or raise `refusal`."""
-    revision = point if isinstance(point, int) else await recall_refused(transport, ALL_KEYS, point, refusal)
-    keys = leased = 0
-    try:
-        async for page in read_pages(transport, _KEYS_PATH, {"revision": revision, "consistency": "eventual"}):
-            keys += len(page.document["items"])
-            leased += sum("lease" in item for item in page.document["items"])
-    except HistoryGone:
-        raise refusal from None
-    if leased:
-        streams.note(
-            "the log no longer has this point, so the backup has the present leases; "
-            "a key whose lease has ended since then expires soon after a restore"
-        )
-    return _list_content(transport, present, revision, keys)
-
-
-def _list_content(transport: Transport, present: Present, revision: int, keys: int) -> _Content:
-    pages = read_pages(transport, "/v1/backup/leases", {"consistency": present.consistency})
-    leases = (page.document["leases"] async for page in pages)
-    return _Content(revision, keys, ListedState(transport, _KEYS_PATH, ALL_KEYS, revision).read_pages(), leases)
-
-
-async def _note_unfinished_copy(transport: Transport) -> None:
-    with contextlib.suppress(StoreError):  # usually the key is missing
-        await transport.call(Request("GET", f"/v1/kv/{percent_encode(MARKER_KEY)}", {"consistency": "eventual"}))
+async def _note_unfinished_copy(source: BackupSource) -> None:
+    if await source.has_key(MARKER_KEY):
         streams.note("warning: `import-etcd` has not finished in this store, so the backup lacks keys of that etcd")
 
 
@@ -164,18 +114,6 @@ def _parse_target(arguments: BackupArguments) -> Location:
     return target
 
 
-async def _ask_present(transport: Transport, *, with_accounts: bool) -> Present:
-    accounts = "all" if with_accounts else "count"
-    try:
-        return await Present.read(lambda level: ask_summary(transport, consistency=level, accounts=accounts))
-    except Unavailable as error:
-        if error.code not in _OUTAGE_CODES:
-            raise
-        cause = _READ_ADVICE.sub("", str(error))
-        option = "add --consistency eventual" if with_accounts else "replace --at by --consistency eventual"
-        raise Unavailable(f"{cause}; to save a replica's memory without Kafka, {option}", error.problem) from error
-
-
 def _summarize_accounts(document: Json | None, *, is_past: bool) -> AccountSummary | None:
     if document is None:
         return None
@@ -188,7 +126,8 @@ def _build_header(present: Present, keys: AgeKeys, *, now: datetime, is_past: bo
     if present.document.get("encrypted") and not (keys.recipients or keys.allows_plain):
         advice = "add --recipient with a public key from `age-keygen`, or --plaintext"
         raise CommandFailed(f"the store is encrypted, and this backup would be plain; {advice}", ExitStatus.USAGE)
-    header = Header(present.revision, format_moment(now), present.document["keys"], is_encrypted=bool(keys.recipients))
+    revision, count = present.document["revision"], present.document["keys"]
+    header = Header(revision, format_moment(now), count, is_encrypted=bool(keys.recipients))
     store = present.document.get("store")
     if store is None:  # the replica is of version 0.2
         return header
@@ -204,16 +143,16 @@ def _build_header(present: Present, keys: AgeKeys, *, now: datetime, is_past: bo
     )
 
 
-async def _place_in_folder(transport: Transport, folder: Folder, header: Header, *, is_latest: bool) -> Header:
+async def _place_in_folder(source: BackupSource, folder: Folder, header: Header, *, is_latest: bool) -> Header:
     """Return the header with the members that depend on the folder's other backups."""
     store_id = find_store_id(folder.backups, header.store, header.revision if is_latest else None)
     sequence = 1 + max((each.header.sequence for each in folder.backups if each.header.store == store_id), default=0)
-    adopted = await find_adopted_revision(transport, folder, store_id=store_id, revision=header.revision)
+    adopted = await find_adopted_revision(source, folder, store_id=store_id, revision=header.revision)
     return replace(header, store=store_id, sequence=sequence, adopted_revision=adopted)
 
 
 async def _write(
-    target: Location, header: Header, content: _Content, accounts: Json, keys: AgeKeys, *, replaces: bool
+    target: Location, header: Header, content: Content, accounts: Json, keys: AgeKeys, *, replaces: bool
 ) -> Summary:
     location = target.text + build_name(header) if target.is_folder else target.text
     replaced = None if target.is_folder else _find_replaced(target)
@@ -229,8 +168,8 @@ async def _write(
         for kind in ("roles", "users"):
             for first in range(0, len(accounts.get(kind, ())), PAGE_ITEMS):
                 writer.add_page(kind, accounts[kind][first : first + PAGE_ITEMS])
-        async for leases in content.leases:
-            writer.add_page("leases", leases)
+        async for page in content.leases:
+            writer.add_page("leases", page.document["leases"])
         async for page in content.items:
             writer.copy_items(page)
             advance(len(page.document["items"]))

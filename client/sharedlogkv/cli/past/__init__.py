@@ -1,1 +1,1 @@
-"""A store at a past revision or moment, its changes, and the commands `history` and `diff`."""
+"""The commands `history` and `diff`, and the way of all commands to `client/past/`."""

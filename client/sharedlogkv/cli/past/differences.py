@@ -1,16 +1,15 @@
 """The differences between two states of a prefix."""
 
-import contextlib
-from collections.abc import AsyncGenerator, AsyncIterator
+from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from typing import Any, Final, Literal, TypeAlias
 
 from sharedlogkv.cli import results
 from sharedlogkv.cli.excerpts import format_values, format_visibly
-from sharedlogkv.cli.past.states import State
 from sharedlogkv.cli.terminal.text import format_duration
 from sharedlogkv.client import Item
-from sharedlogkv.client.model import Json, build_member, parse_item, parse_member
+from sharedlogkv.client.model import build_member, parse_item
+from sharedlogkv.client.past.states import State
 
 Kind: TypeAlias = Literal["created", "changed", "deleted"]
 
@@ -49,45 +48,18 @@ class Difference:
         return {"type": self.kind} | build_member("key", self.key) | documents
 
 
-class CountedState:
-    """A `State` that counts its keys.
-
-    Attributes:
-        keys: the number of keys that the last iteration of `read_items` has yielded.
-    """
-
-    def __init__(self, state: State) -> None:
-        self.revision = state.revision
-        self.keys = 0
-        self._state = state
-
-    async def read_items(self) -> AsyncIterator[list[Json]]:
-        """See `State`."""
-        self.keys = 0
-        async for page in self._state.read_items():
-            self.keys += len(page)
-            yield page
-
-
 async def compare_states(before: State, after: State) -> AsyncIterator[Difference]:
     """Yield the differences in the order of the keys. A key that was written again with its old value has none."""
-    async with contextlib.aclosing(read_keys(before)) as olds, contextlib.aclosing(read_keys(after)) as news:
-        old, new = await anext(olds, None), await anext(news, None)
-        while old is not None or new is not None:
-            if old is not None and (new is None or old[0] < new[0]):
-                yield Difference(old[0], parse_item(old[1]), None)
-                old = await anext(olds, None)
-            elif new is not None and (old is None or new[0] < old[0]):
-                yield Difference(new[0], None, parse_item(new[1]))
-                new = await anext(news, None)
-            elif old is not None and new is not None:
-                if any(old[1].get(member) != new[1].get(member) for member in ("value", "valueBase64", "lease")):
-                    yield Difference(old[0], parse_item(old[1]), parse_item(new[1]))
-                old, new = await anext(olds, None), await anext(news, None)
-
-
-async def read_keys(state: State) -> AsyncGenerator[tuple[bytes, Json], None]:
-    """Yield each key of a state with its item, in order."""
-    async for page in state.read_items():
-        for item in page:
-            yield parse_member(item, "key"), item
+    olds, news = aiter(before), aiter(after)
+    old, new = await anext(olds, None), await anext(news, None)
+    while old is not None or new is not None:
+        if old is not None and (new is None or old[0] < new[0]):
+            yield Difference(old[0], parse_item(old[1]), None)
+            old = await anext(olds, None)
+        elif new is not None and (old is None or new[0] < old[0]):
+            yield Difference(new[0], None, parse_item(new[1]))
+            new = await anext(news, None)
+        elif old is not None and new is not None:
+            if any(old[1].get(member) != new[1].get(member) for member in ("value", "valueBase64", "lease")):
+                yield Difference(old[0], parse_item(old[1]), parse_item(new[1]))
+            old, new = await anext(olds, None), await anext(news, None)

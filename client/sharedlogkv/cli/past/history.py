@@ -10,14 +10,15 @@ from sharedlogkv.cli import results
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.excerpts import format_values, format_visibly
 from sharedlogkv.cli.options.changes import HistoryArguments
-from sharedlogkv.cli.past.changes import Changes, open_changes
+from sharedlogkv.cli.past.reading import describe_hole, open_past, refuse_hole
 from sharedlogkv.cli.points import Point, describe_moment
-from sharedlogkv.cli.reads import has_key, widen_folder
+from sharedlogkv.cli.reads import advise_in_outage, has_key, widen_folder
 from sharedlogkv.cli.scope import Scope
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import MISSING, format_row, measure_columns
 from sharedlogkv.client import Change, Event, Store
 from sharedlogkv.client.model import to_bytes
+from sharedlogkv.client.past.changes import Changes
 
 _TITLES: Final = ("REVISION", "TIME", "USER", "EVENT", "KEY")
 _WRITE_CHARACTERS: Final = 64 << 10
@@ -25,17 +26,16 @@ _WRITE_CHARACTERS: Final = 64 << 10
 
 async def show_history(store: Store, arguments: HistoryArguments) -> None:
     """Run `slkv history`."""
-    scope = await widen_folder(store, arguments.scope, arguments.consistency)
-    async with open_changes(
-        store,
-        scope,
-        after=arguments.after,
-        until=arguments.until,
-        user=arguments.user,
-        newest=arguments.limit,
-        with_neighbours=arguments.output != "json",
-        consistency=arguments.consistency,
-    ) as changes:
+    with advise_in_outage(arguments.consistency):
+        scope = await widen_folder(store, arguments.scope, arguments.consistency)
+    with advise_in_outage(arguments.consistency), open_past(store, scope, arguments.consistency) as past:
+        changes = await past.read_changes(
+            after=arguments.after,
+            until=arguments.until,
+            user=arguments.user,
+            newest=arguments.limit,
+            with_neighbours=arguments.output != "json",
+        )
         if changes.is_reversed:
             raise CommandFailed("--from is later than --to; swap them", ExitStatus.USAGE)
         if arguments.output == "json":
@@ -47,9 +47,9 @@ async def show_history(store: Store, arguments: HistoryArguments) -> None:
         if not changes.is_exact:
             streams.note(results.MERGED_REVISIONS)
         if arguments.after is not None:
-            changes.require_complete()
+            refuse_hole(changes.hole)
         elif changes.hole is not None:
-            streams.note(changes.hole.describe())
+            streams.note(describe_hole(changes.hole))
 
 
 def _write(texts: Iterable[str]) -> None:

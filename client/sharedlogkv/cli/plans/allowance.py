@@ -7,11 +7,10 @@ from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.excerpts import format_visibly
 from sharedlogkv.cli.plans.plan import Plan
 from sharedlogkv.cli.terminal.text import format_count
-from sharedlogkv.client import Refused
+from sharedlogkv.client import Store
 from sharedlogkv.client.key_ranges import KeyRange
-from sharedlogkv.client.messages import Request
 from sharedlogkv.client.model import Json, parse_member
-from sharedlogkv.client.transport import Transport
+from sharedlogkv.client.plans import ask_rights
 
 _ALL_KEYS: Final = KeyRange(b"", None)
 
@@ -33,13 +32,9 @@ class Allowance:
     store_name: str = ""
 
     @classmethod
-    async def ask(cls, transport: Transport) -> Self:
+    async def ask(cls, store: Store) -> Self:
         """Ask a replica. Raises the errors of the client."""
-        try:
-            answer = (await transport.call(Request("GET", "/v1/whoami", answer_has_token=False))).json()
-        except Refused as error:
-            if error.code != "no-such-path":
-                raise
+        if (answer := await ask_rights(store)) is None:
             return cls()
         writable = tuple(map(_parse_range, answer["write"]))
         return cls(answer["writeMode"], writable, answer.get("valueLimitBytes"), answer.get("store", ""))

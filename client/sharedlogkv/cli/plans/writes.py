@@ -30,7 +30,7 @@ from sharedlogkv.client import (
     Store,
 )
 from sharedlogkv.client.deletion import PART_KEYS
-from sharedlogkv.client.messages import Request, percent_encode
+from sharedlogkv.client.plans import replace_item
 from sharedlogkv.client.transactions import build_transaction
 
 DEFAULT_LIMIT_BYTES: Final = 1 << 20
@@ -179,7 +179,7 @@ class Writer:
     async def _send(self, rows: Sequence[Difference]) -> None:
         writes = [row for row in rows if not _is_done(row)]
         if len(rows) == 1 and rows[0].after is not None and not _has_no_version(rows[0]):
-            revision = await _put(self._store, rows[0])
+            revision = await replace_item(self._store, rows[0].before, rows[0].after, rows[0].ttl_seconds)
         else:
             conditions, operations = [*map(_build_condition, rows)], [*map(_build_operation, writes)]
             revision = (await self._store.transaction(if_=conditions, then=operations)).revision
@@ -195,16 +195,6 @@ def _is_done(row: Difference) -> bool:
     """Return whether the key is as it is wanted."""
     before, after = (item and (item.value, item.lease) for item in (row.before, row.after))
     return before == after and row.ttl_seconds is None
-
-
-async def _put(store: Store, write: Difference) -> int:
-    """Write without a transaction, whose JSON has no room for the largest values. etcd's API may have accepted them."""
-    assert write.after is not None
-    condition = {"If-None-Match": "*"} if write.before is None else {"If-Match": f'"{write.before.version}"'}
-    query = {"lease": write.after.lease, "ttl": write.ttl_seconds}
-    headers = {**condition, "SLKV-Value-Limit": "etcd"}
-    request = Request("PUT", f"/v1/kv/{percent_encode(write.key)}", query, headers, write.after.value)
-    return (await store.transport.call(request.with_idempotency_key())).version
 
 
 def _has_no_version(write: Difference) -> bool:

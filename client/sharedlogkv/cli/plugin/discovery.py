@@ -14,7 +14,7 @@ from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.kubectl import LOOPBACK, Kubectl, Manifest
 from sharedlogkv.cli.plugin.report import is_ready, is_running
 from sharedlogkv.cli.records import Arguments, ClusterArguments, Needs
-from sharedlogkv.client.transport import Transport
+from sharedlogkv.client.backups import BackupSource
 from sharedlogkv.inputs.saved import to_utf8
 
 RESOURCE: Final = "sharedlogkvs.sharedlog.dev"
@@ -139,14 +139,14 @@ async def connect_to_store(store: StoreResource, arguments: Arguments) -> AsyncI
 
 
 @contextlib.asynccontextmanager
-async def connect_to_pod(store: StoreResource, arguments: Arguments, pod: str) -> AsyncIterator[Transport]:
-    """Yield a transport for reads that stays with the present process of one pod, which need not be Ready."""
+async def connect_to_pod(store: StoreResource, arguments: Arguments, pod: str) -> AsyncIterator[BackupSource]:
+    """Yield a source that stays with the present process of one pod, which need not be Ready."""
     async with (
         _prepare_connection(store, arguments) as build,
         store.kubectl.forward(pod, DATA_PORT) as forward,
-        build(forward.port).build_store().transport.pin(0) as transport,
+        BackupSource.of(build(forward.port).build_store()).pin(0) as source,
     ):
-        yield transport
+        yield source
 
 
 @contextlib.asynccontextmanager

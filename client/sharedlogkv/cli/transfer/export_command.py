@@ -16,7 +16,7 @@ from sharedlogkv.cli.backup.storage import LocalStorage
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.excerpts import format_visibly
 from sharedlogkv.cli.options.export import ExportArguments
-from sharedlogkv.cli.past.states import State, open_states
+from sharedlogkv.cli.past.reading import open_past
 from sharedlogkv.cli.plans.question import require_consent
 from sharedlogkv.cli.points import describe_point
 from sharedlogkv.cli.scope import Scope, as_folder
@@ -30,6 +30,7 @@ from sharedlogkv.cli.transfer.recognition import recognise_target
 from sharedlogkv.cli.transfer.spool import Spool, open_spool
 from sharedlogkv.client import Store
 from sharedlogkv.client.model import parse_member
+from sharedlogkv.client.past.states import State
 from sharedlogkv.inputs.typed import parse_path
 
 _WRITERS: Final = {"json": json_object.write, "env": env.write, "consul": consul.write}
@@ -58,7 +59,8 @@ async def run_export(store: Store, arguments: ExportArguments) -> None:
         streams.note(f"warning: in spite of its name, {arguments.target} will not be encrypted; only a backup can be")
     scope = Scope(as_folder(arguments.prefix or b""), is_prefix=True)
     with open_spool() as items:
-        async with open_states(store.transport, scope, [arguments.at]) as (state,):
+        with open_past(store, scope) as past:
+            state = await past.read_state(arguments.at)
             await _read_keys(state, scope, format_name, items)
         point = describe_point(arguments.at or state.revision, state.revision, now=datetime.now(UTC))
         if not items:
@@ -101,14 +103,13 @@ async def _read_keys(state: State, scope: Scope, format_name: str, items: Spool)
     start, find_obstacle = 0 if format_name == "consul" else len(scope.name), _OBSTACLES.get(format_name)
     first_refusal, refused, leased = "", 0, 0
     with count_progress() as advance:
-        async for page in state.read_items():
-            for item in page:
-                key, value = parse_member(item, "key"), parse_member(item, "value")
-                if find_obstacle is not None and (obstacle := find_obstacle(key[start:], value)):
-                    first_refusal, refused = first_refusal or f"the key {quote(key)}: {obstacle}", refused + 1
-                items.add(key[start:], value)
-                leased += bool(item.get("lease"))
-                advance()
+        async for key, item in state:
+            value = parse_member(item, "value")
+            if find_obstacle is not None and (obstacle := find_obstacle(key[start:], value)):
+                first_refusal, refused = first_refusal or f"the key {quote(key)}: {obstacle}", refused + 1
+            items.add(key[start:], value)
+            leased += bool(item.get("lease"))
+            advance()
     if refused:
         others = f" (nor {format_count(refused - 1, 'other key')})" if refused > 1 else ""
         problem = f"nothing was written, because the format {format_name} can't hold {first_refusal}{others}"

@@ -5,7 +5,7 @@ from typing import Final
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.excerpts import format_visibly
 from sharedlogkv.cli.options.plans import ImportArguments
-from sharedlogkv.cli.past.states import open_states
+from sharedlogkv.cli.past.reading import open_past
 from sharedlogkv.cli.plans.allowance import Allowance
 from sharedlogkv.cli.plans.execution import Execution, format_undo
 from sharedlogkv.cli.plans.plan import Plan
@@ -22,7 +22,7 @@ _STANDARD_INPUT: Final = ("-", "/dev/stdin")
 
 async def run_import(store: Store, arguments: ImportArguments) -> None:
     """Run `slkv import`."""
-    allowance = await Allowance.ask(store.transport)
+    allowance = await Allowance.ask(store)
     with open_source(arguments, arguments.prefix or b"", store_name=allowance.store_name) as source, Plan() as plan:
         if arguments.prune and source.is_empty:
             content = "only placeholders such as .gitkeep" if source.count else "no keys"
@@ -32,7 +32,8 @@ async def run_import(store: Store, arguments: ImportArguments) -> None:
         planner = ImportPlanner(
             plan, source, prunes=arguments.prune, with_leases=arguments.with_leases, value_limit_bytes=limit_bytes
         )
-        async with open_states(store.transport, scope, [None]) as (present,):
+        with open_past(store, scope) as past:
+            present = await past.read_state()
             with count_progress(source.count) as advance:
                 await planner.compare(present, advance)
         execution = Execution(store, plan, arguments, allowance, present.revision)

@@ -9,13 +9,13 @@ from typing import Final
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.past.differences import Difference
-from sharedlogkv.cli.past.states import State
 from sharedlogkv.cli.plans.plan import Plan, Reason, is_in_lock_queue
 from sharedlogkv.cli.transfer.collector import quote
 from sharedlogkv.cli.transfer.source import Source
 from sharedlogkv.client import NO_VERSION, Item
 from sharedlogkv.client.deletion import PART_KEYS
 from sharedlogkv.client.model import Json, parse_item, parse_member, to_key
+from sharedlogkv.client.past.states import State
 
 _UNCHANGED_BYTES: Final = 8 << 20
 
@@ -109,17 +109,15 @@ async def _pair(present: State, source: Source) -> AsyncIterator[tuple[bytes, Js
     """Yield each key of either side in order, with its present item and its wanted value."""
     wanted = source.read_items()
     entry = next(wanted, None)
-    async for page in present.read_items():
-        for document in page:
-            key = parse_member(document, "key")
-            while entry is not None and entry[0] < key:
-                yield entry[0], None, entry[1]
-                entry = next(wanted, None)
-            if entry is not None and entry[0] == key:
-                yield key, document, entry[1]
-                entry = next(wanted, None)
-            else:
-                yield key, document, None
+    async for key, document in present:
+        while entry is not None and entry[0] < key:
+            yield entry[0], None, entry[1]
+            entry = next(wanted, None)
+        if entry is not None and entry[0] == key:
+            yield key, document, entry[1]
+            entry = next(wanted, None)
+        else:
+            yield key, document, None
     while entry is not None:
         yield entry[0], None, entry[1]
         entry = next(wanted, None)

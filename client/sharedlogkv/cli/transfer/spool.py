@@ -1,23 +1,18 @@
 """A sorted map in a temporary file, which keeps the memory constant however many keys a command handles."""
 
 import contextlib
-import sqlite3
 from collections.abc import Iterator
 from typing import Final
 
-from sharedlogkv.cli.errors import CommandFailed
+from sharedlogkv.client.database import Database, open_database
 
-_SCHEMA: Final = """
-    PRAGMA journal_mode = OFF;
-    PRAGMA cache_size = -2048;
-    CREATE TABLE entries (key BLOB PRIMARY KEY, origin BLOB, value BLOB);
-"""
+_SCHEMA: Final = "CREATE TABLE entries (key BLOB PRIMARY KEY, origin BLOB, value BLOB)"
 
 
 class Spool:
     """Keys with values. An *origin* is a text about the place that a key came from."""
 
-    def __init__(self, database: sqlite3.Connection) -> None:
+    def __init__(self, database: Database) -> None:
         self._database = database
         self._count = 0
 
@@ -53,10 +48,6 @@ class Spool:
 
 @contextlib.contextmanager
 def open_spool() -> Iterator[Spool]:
-    """Yield an empty spool. Its file has no name, so not even a killed command leaves values behind."""
-    try:
-        with contextlib.closing(sqlite3.connect("")) as database:
-            database.executescript(_SCHEMA)
-            yield Spool(database)
-    except sqlite3.OperationalError as error:
-        raise CommandFailed(f"can't use a temporary file: {error}; set TMPDIR to a folder with room") from error
+    """Yield an empty spool."""
+    with open_database(_SCHEMA, cache_bytes=2 << 20) as database:
+        yield Spool(database)

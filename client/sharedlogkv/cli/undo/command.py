@@ -21,7 +21,7 @@ async def undo(store: Store, arguments: UndoArguments) -> None:
     fill = plan_revision if arguments.to is None else plan_return if arguments.user is None else plan_user
     with Plan() as plan:
         outline = await fill(plan, store, scope, arguments)
-        execution = Execution(store, plan, arguments, await Allowance.ask(store.transport), outline.plan_revision)
+        execution = Execution(store, plan, arguments, await Allowance.ask(store), outline.plan_revision)
         execution.show(outline.title, if_empty=outline.if_empty, warning=outline.warning)
         if outline.refusal is not None and plan and not arguments.dry_run:
             raise outline.refusal

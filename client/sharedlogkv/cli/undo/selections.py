@@ -1,35 +1,36 @@
 """Plans the undo of some changes: those of one revision, or of one user. `trails.py` has the rule for each key."""
 
-import contextlib
 import os
 from collections.abc import Callable
 from datetime import UTC, datetime
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.options.plans import UndoArguments
-from sharedlogkv.cli.past.changes import Changes, open_changes
-from sharedlogkv.cli.past.differences import Difference, read_keys
-from sharedlogkv.cli.past.states import open_states
+from sharedlogkv.cli.past.differences import Difference
+from sharedlogkv.cli.past.reading import open_past, refuse_hole
 from sharedlogkv.cli.plans.plan import Plan, Reason
 from sharedlogkv.cli.points import Point, describe_moment, describe_point
 from sharedlogkv.cli.scope import Scope
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import escape_text, format_count, format_names
-from sharedlogkv.cli.undo.leases import open_lease_rules
+from sharedlogkv.cli.undo.leases import LeaseRules
 from sharedlogkv.cli.undo.outline import Outline
 from sharedlogkv.cli.undo.trails import follow
 from sharedlogkv.client import Change, Store
 from sharedlogkv.client.model import parse_item, to_bytes
+from sharedlogkv.client.past.changes import Changes, is_after
+from sharedlogkv.client.past.reader import Past
 
 
 async def plan_revision(plan: Plan, store: Store, scope: Scope, arguments: UndoArguments) -> Outline:
     """Plan the undo of `--revision`. A moment means the last change up to it, and no option the last change of all."""
     revision = arguments.revision
-    await _require_access(store, scope, revision)
-    if not isinstance(revision, int):
-        revision = await _find_last_revision(store, scope, revision)
-    async with open_changes(store, scope, after=max(0, revision - 1)) as changes:
-        changes.require_complete()
+    with open_past(store, scope) as past:
+        await _require_access(past, revision)
+        if not isinstance(revision, int):
+            revision = await _find_last_revision(past, scope, revision)
+        changes = await past.read_changes(after=max(0, revision - 1))
+        refuse_hole(changes.hole)
         if not await _fill(plan, store, changes, lambda change: change.revision == revision, arguments):
             unchanged = f"has not changed {scope.describe()}{scope.suggest()}" if scope.name else "has changed no key"
             raise CommandFailed(f"revision {revision} {unchanged}; `history` shows the changes", ExitStatus.NOT_FOUND)
@@ -45,15 +46,14 @@ async def plan_user(plan: Plan, store: Store, scope: Scope, arguments: UndoArgum
     assert arguments.user is not None
     assert arguments.to is not None
     user, until, now = arguments.user, arguments.until, datetime.now(UTC)
-    await _require_access(store, scope, until)
 
     def is_selected(change: Change) -> bool:
-        if change.user != user or until is None:
-            return bool(change.user == user)
-        return bool(change.revision <= until if isinstance(until, int) else change.time and change.time <= until)
+        return change.user == user and (until is None or not is_after(change, until))
 
-    async with open_changes(store, scope, after=arguments.to) as changes:
-        changes.require_complete()
+    with open_past(store, scope) as past:
+        await _require_access(past, until)
+        changes = await past.read_changes(after=arguments.to)
+        refuse_hole(changes.hole)
         if _is_reversed(arguments.to, until):
             raise CommandFailed("--until is before --to", ExitStatus.USAGE)
         span = f"since {describe_point(arguments.to, changes.after, now=now)}"
@@ -67,17 +67,16 @@ async def plan_user(plan: Plan, store: Store, scope: Scope, arguments: UndoArgum
     return Outline(changes.after, changes.revision, f"Plan to take back {subject}:", if_empty)
 
 
-async def _require_access(store: Store, scope: Scope, point: Point | None) -> None:
+async def _require_access(past: Past, point: Point | None) -> None:
     """Raise unless the store has reached `point`, and the user may read all keys. Changes would silently be fewer."""
-    async with open_states(store.transport, scope, [point] if isinstance(point, int) else []):
-        pass
+    await past.read_state(point if isinstance(point, int) else None)
 
 
-async def _find_last_revision(store: Store, scope: Scope, until: datetime | None) -> int:
-    async with open_changes(store, scope, until=until, newest=1) as changes:
-        if (change := next(iter(changes), None)) is not None:
-            return change.revision
-        changes.require_complete()
+async def _find_last_revision(past: Past, scope: Scope, until: datetime | None) -> int:
+    changes = await past.read_changes(until=until, newest=1)
+    if (change := next(iter(changes), None)) is not None:
+        return change.revision
+    refuse_hole(changes.hole)
     when = "now or earlier" if until is None else f"up to {describe_moment(until, now=datetime.now(UTC))}"
     raise CommandFailed(scope.describe_no_match(when), ExitStatus.NOT_FOUND)
 
@@ -114,11 +113,9 @@ async def _fill(
         return False
     if not changes.is_exact:
         streams.note("the topic's compaction lag is short, so a revision may stand for several changes")
-    async with contextlib.AsyncExitStack() as stack:
-        enter, now = stack.enter_async_context, datetime.now(UTC)
-        (past,) = await enter(open_states(store.transport, touched, [changes.after]))
-        rules = await enter(open_lease_rules(store.transport, touched, past, with_leases=arguments.with_leases))
-        items = await enter(contextlib.aclosing(read_keys(past)))
+    with open_past(store, touched) as past:
+        state, now = await past.read_state(changes.after), datetime.now(UTC)
+        rules, items = LeaseRules(store, state, with_leases=arguments.with_leases), aiter(state)
         item = await anext(items, None)
         for key in filter(touched.covers, changes.table.read_keys()):
             while item is not None and item[0] < key:

@@ -3,40 +3,38 @@
 The plan compares two states. The changes between them only supply the users and times, so they may have holes.
 """
 
-import contextlib
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.options.plans import UndoArguments
-from sharedlogkv.cli.past.changes import open_changes
-from sharedlogkv.cli.past.differences import CountedState, Difference, compare_states
-from sharedlogkv.cli.past.states import open_states
+from sharedlogkv.cli.past.differences import Difference, compare_states
+from sharedlogkv.cli.past.reading import open_past
 from sharedlogkv.cli.plans.execution import FIRST_REVISION
 from sharedlogkv.cli.plans.plan import Plan, Reason
 from sharedlogkv.cli.points import describe_point
 from sharedlogkv.cli.scope import Scope
-from sharedlogkv.cli.undo.leases import open_lease_rules
+from sharedlogkv.cli.undo.leases import LeaseRules
 from sharedlogkv.cli.undo.outline import Outline
 from sharedlogkv.cli.undo.trails import Authors
 from sharedlogkv.client import Store
+from sharedlogkv.client.past.states import State
 
 
 async def plan_return(plan: Plan, store: Store, scope: Scope, arguments: UndoArguments) -> Outline:
     """Plan the writes that give the keys their state at `--to`."""
-    async with contextlib.AsyncExitStack() as stack:
-        enter, now = stack.enter_async_context, datetime.now(UTC)
-        past, until, newest = await enter(open_states(store.transport, scope, [arguments.to, arguments.until, None]))
-        if arguments.until is not None and past.revision > until.revision:
+    with open_past(store, scope) as past:
+        now, changes = datetime.now(UTC), None
+        wanted, until, present = [await past.read_state(point) for point in (arguments.to, arguments.until, None)]
+        if arguments.until is not None and wanted.revision > until.revision:
             raise CommandFailed("--until is before --to", ExitStatus.USAGE)
-        rules = await enter(open_lease_rules(store.transport, scope, past, with_leases=arguments.with_leases))
-        wanted, present, changes = CountedState(past), CountedState(newest), None
+        rules = LeaseRules(store, wanted, with_leases=arguments.with_leases)
         writes = compare_states(present, wanted)
         if until.revision < present.revision:
             writes = _leave_out_later(plan, writes, compare_states(until, present))
         async for write in writes:
             if changes is None:
-                changes = await enter(open_changes(store, scope, after=past.revision, until=present.revision))
+                changes = await past.read_changes(after=wanted.revision, until=present.revision)
             authors = Authors()
             for change in changes.table.read_changes(write.key):
                 authors.add(change)
@@ -67,7 +65,7 @@ async def _leave_out_later(
             plan.leave_out(write.key, Reason.CHANGED_LATER, "it has changed after --until")
 
 
-def _refuse_empty_store(arguments: UndoArguments, scope: Scope, wanted: CountedState) -> CommandFailed | None:
+def _refuse_empty_store(arguments: UndoArguments, scope: Scope, wanted: State) -> CommandFailed | None:
     was_store_empty = not wanted.keys and (not scope.name or wanted.revision <= FIRST_REVISION)
     if not was_store_empty or arguments.allow_empty:
         return None

@@ -16,7 +16,7 @@ from sharedlogkv.cli.plugin.kubectl import Manifest
 from sharedlogkv.cli.plugin.report import is_ready
 from sharedlogkv.cli.plugin.rescue.observation import LONGEST_WRITE_SECONDS, Observation
 from sharedlogkv.cli.plugin.rescue.progress import ANNOTATION, Progress, RescueRequest
-from sharedlogkv.client.transport import Transport
+from sharedlogkv.client.backups import BackupSource
 
 POLL_SECONDS: Final = 0.5
 TOPIC_ID_VARIABLE: Final = "SLKV_REPLICA_TOPIC_ID"
@@ -36,7 +36,7 @@ class RescuedStore:
     resource: StoreResource
     credentials: Credentials
     connect: Callable[[], AbstractAsyncContextManager[Connection]]
-    connect_to_pod: Callable[[str], AbstractAsyncContextManager[Transport]]
+    connect_to_pod: Callable[[str], AbstractAsyncContextManager[BackupSource]]
 
     @property
     def timeout_seconds(self) -> float:

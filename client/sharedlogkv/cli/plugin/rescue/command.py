@@ -8,7 +8,6 @@ from functools import partial
 from sharedlogkv.cli.backup.age_keys import AgeKeys
 from sharedlogkv.cli.backup.restore import restore_file, verify_file
 from sharedlogkv.cli.backup.summary import Summary
-from sharedlogkv.cli.backup.target import Target
 from sharedlogkv.cli.options.rescue import RescueArguments
 from sharedlogkv.cli.plans.question import require_consent
 from sharedlogkv.cli.plugin.discovery import connect_to_pod, connect_to_store, find_store
@@ -30,6 +29,7 @@ from sharedlogkv.cli.plugin.rescue.screen import build_plan_json, format_plan, l
 from sharedlogkv.cli.plugin.rescue.switch import PlanOutdated, Switch, cancel
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import escape_text, format_count
+from sharedlogkv.client.restores import Target
 
 
 async def rescue_store(arguments: RescueArguments) -> None:
@@ -91,14 +91,14 @@ async def _restore(store: RescuedStore, plan: RescuePlan, keys: AgeKeys, argumen
         if await store.has_ready_pod(now.topic["id"]):
             break
     async with store.connect() as connection, connection.build_store() as client:
-        target = await Target.ask(client.transport)
+        target = await Target.ask(client)
         if target.restore_state == "Finished":  # clients may have written since
             require_restored(plan.file.path, saved.header, backup_revision=target.backup_revision)
             return saved
         require_encrypted(now)
         streams.note("restoring the file")
         with streams.hide_log(below=logging.INFO):  # the new replicas first elect a leader
-            return await restore_file(client.transport, target, file, keys=keys, advice="repeat the command")
+            return await restore_file(client, target, file, keys=keys, advice="repeat the command")
 
 
 def _show_plan(arguments: RescueArguments, plan: RescuePlan, seen: Observation) -> None:

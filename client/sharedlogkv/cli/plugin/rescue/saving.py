@@ -2,7 +2,7 @@
 
 from sharedlogkv.cli.backup.age_keys import AgeKeys
 from sharedlogkv.cli.backup.header import Header
-from sharedlogkv.cli.backup.replicas import ask_summary, read_summary
+from sharedlogkv.cli.backup.replicas import MapState
 from sharedlogkv.cli.backup.restore import verify_file
 from sharedlogkv.cli.backup.save import save_replica
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
@@ -13,7 +13,7 @@ from sharedlogkv.cli.plugin.rescue.plan import RescuePlan
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import format_count
 from sharedlogkv.client import Unavailable
-from sharedlogkv.client.transport import Transport
+from sharedlogkv.client.backups import BackupSource
 
 
 async def save_data(store: RescuedStore, plan: RescuePlan, keys: AgeKeys, *, allows_data_loss: bool) -> Header:
@@ -30,11 +30,11 @@ async def save_data(store: RescuedStore, plan: RescuePlan, keys: AgeKeys, *, all
     accept(seen.list_risks(source))
     if isinstance(source, ReplicaCopy):
         streams.note(f"saving {source.pod}")
-        async with store.connect_to_pod(source.pod) as transport:
-            await _require_same_map(transport, source)
+        async with store.connect_to_pod(source.pod) as replica:
+            await _require_same_map(replica, source)
             if source.follows_log or (isinstance(plan.source, ReplicaCopy) and plan.source.follows_log):
-                accept(await _catch_up(transport))
-            await save_replica(transport, file, replaces=plan.file.header is not None, keys=keys)
+                accept(await _catch_up(replica))
+            await save_replica(replica, file, replaces=plan.file.header is not None, keys=keys)
     header = verify_file(file, keys=keys).header
     accept(list_gaps(header, planned=plan.source))
     latest = await store.observe()
@@ -44,17 +44,17 @@ async def save_data(store: RescuedStore, plan: RescuePlan, keys: AgeKeys, *, all
     return header
 
 
-async def _require_same_map(transport: Transport, source: ReplicaCopy) -> None:
+async def _require_same_map(replica: BackupSource, source: ReplicaCopy) -> None:
     """Refuse a replica that has restarted with less data. It must not replace the file of an earlier attempt."""
-    _, state = await read_summary(transport, accounts="count")
+    state = MapState.parse(await replica.ask("eventual"))
     if (state.is_complete, state.revision) < (source.is_complete, source.revision):
         raise CommandFailed(f"{source.pod} has lost data a moment ago", ExitStatus.UNAVAILABLE)
 
 
-async def _catch_up(transport: Transport) -> list[str]:
+async def _catch_up(replica: BackupSource) -> list[str]:
     """Let the replica apply every acknowledged write. Return the risk if the log does not confirm that."""
     try:
-        await ask_summary(transport, consistency="linearizable", accounts="count")
+        await replica.ask("linearizable")
     except Unavailable as error:
         return [f"the log does not confirm that the replica has every write ({error.code or error})"]
     return []

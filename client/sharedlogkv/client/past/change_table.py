@@ -5,14 +5,10 @@ import itertools
 from collections.abc import Iterator
 from datetime import datetime
 from operator import itemgetter
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-from sharedlogkv.cli.past.scans import open_database
-from sharedlogkv.client import Change, Event, Item
-from sharedlogkv.client.model import to_bytes, to_key
-
-if TYPE_CHECKING:
-    import sqlite3
+from sharedlogkv.client.database import open_database
+from sharedlogkv.client.model import Change, Event, Item, to_bytes, to_key
 
 _SCHEMA: Final = """
     CREATE TABLE events (
@@ -28,8 +24,8 @@ _ROW: Final = "SELECT revision, time, user, key, version, lease, value FROM even
 class ChangeTable:
     """The selected changes. The table also keeps other events, which only serve as the neighbours of a value."""
 
-    def __init__(self, database: "sqlite3.Connection") -> None:
-        self._database = database
+    def __init__(self, files: contextlib.ExitStack) -> None:
+        self._database = files.enter_context(open_database(_SCHEMA))
 
     def __iter__(self) -> Iterator[Change]:
         rows = self._database.execute(f"{_ROW} WHERE is_selected ORDER BY revision, rowid")
@@ -65,10 +61,10 @@ class ChangeTable:
         row = self._database.execute(query, (min(count - 1, _MAX_INTEGER),)).fetchone()
         return None if row is None else int(row[0])
 
-    def find_last(self, key: bytes) -> Change | None:
-        """Return the last change of a key, with only its event."""
+    def find_deletion(self, key: bytes) -> Change | None:
+        """Return the last change of a key if it is a deletion, with only its event."""
         rows = self._database.execute(f"{_ROW} WHERE key = ? AND +is_selected ORDER BY revision DESC LIMIT 1", (key,))
-        return next((_build_change([row]) for row in rows), None)
+        return next((_build_change([row]) for row in rows if row[-1] is None), None)
 
     def read_keys(self) -> Iterator[bytes]:
         """Yield the changed keys, in order."""
@@ -87,13 +83,6 @@ class ChangeTable:
         after = f"{values} AND revision > :revision AND +is_selected ORDER BY revision LIMIT 1"
         row = self._database.execute(f"SELECT ({before}), ({after})", {"key": key, "revision": revision}).fetchone()
         return row[0], row[1]
-
-
-@contextlib.contextmanager
-def open_change_table() -> Iterator[ChangeTable]:
-    """Yield an empty table."""
-    with open_database(_SCHEMA) as database:
-        yield ChangeTable(database)
 
 
 def _build_change(rows: list[Any]) -> Change:

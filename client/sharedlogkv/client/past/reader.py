@@ -1,0 +1,79 @@
+"""The three questions to the past: the revision at a moment, the state at a point, and the changes between points."""
+
+import functools
+from datetime import datetime
+
+from sharedlogkv.client.consistency import read_latest, require_reached, require_revision
+from sharedlogkv.client.errors import HistoryGone
+from sharedlogkv.client.past.change_table import ChangeTable
+from sharedlogkv.client.past.changes import ChangeReader, Changes, Hole
+from sharedlogkv.client.past.pages import ask_page
+from sharedlogkv.client.past.sources import Point, Sources
+from sharedlogkv.client.past.states import LIST_PATH, State, scan_state
+
+
+class Past:
+    """The past of some keys. Its results are valid until `sources.files` is closed."""
+
+    def __init__(self, sources: Sources) -> None:
+        self.sources = sources
+        self._present: int | None = None
+
+    async def find_revision(self, moment: datetime) -> tuple[int, Hole | None]:
+        """Return a revision after which the keys' changes are those after a moment, and any hole after it."""
+        if (revision := await self.sources.recall_revision(moment)) is not None:
+            return revision, None
+        changes = await self.read_changes(after=moment)
+        return changes.after, changes.hole
+
+    async def read_state(self, point: Point | None = None) -> State:
+        """Return the state at a point. None is the present, as of the first call.
+
+        For a moment, the log is asked first, because only a scan notices a clock that has passed it twice.
+
+        Raises:
+            Forbidden: the user may not read all of the keys.
+            HistoryGone: the point is out of reach. For a revision, the iteration raises it.
+        """
+        if self._present is None:
+            ask = functools.partial(ask_page, self.sources.store.transport, LIST_PATH)
+            answer = await read_latest(lambda level: ask({**self.sources.as_range, "limit": 1, "consistency": level}))
+            self._present = int(answer.json()["revision"])
+        require_reached(point, self._present)
+        if isinstance(point, datetime):
+            return await self.read_logged_state(point)
+        return State(self.sources, self._present if point is None else point)
+
+    async def read_logged_state(self, point: Point) -> State:
+        """Return the state from the log, or from the replica's memory if only that reaches the point."""
+        try:
+            log = await read_latest(functools.partial(scan_state, self.sources, point))
+        except HistoryGone as refusal:
+            is_clear = isinstance(point, int) or "oldestTime" in refusal.problem
+            if is_clear and (revision := await self.sources.recall_revision(point)):
+                return State(self.sources, revision)
+            raise
+        return State(self.sources, log.revision, log)
+
+    async def read_changes(
+        self,
+        *,
+        after: Point | None = None,
+        until: Point | None = None,
+        user: str | None = None,
+        newest: int | None = None,
+        with_neighbours: bool = False,
+    ) -> Changes:
+        """Return the changes of the keys that the caller may read. Their events have no `previous`.
+
+        Args:
+            after: only the changes after this point.
+            until: only the changes up to this point.
+            user: only the changes of this user.
+            newest: only this many of the newest changes.
+            with_neighbours: also read the values that the changes have replaced, for `ChangeTable.find_neighbours`.
+        """
+        highest = max((point for point in (after, until) if isinstance(point, int)), default=None)
+        await require_revision(self.sources.store, self.sources.consistency, highest)
+        changes = Changes(ChangeTable(self.sources.files))
+        return await ChangeReader(self.sources, changes, after, until, user, with_neighbours).read(newest)
