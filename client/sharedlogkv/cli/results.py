@@ -8,7 +8,7 @@ from sharedlogkv.cli.points import format_local, format_moment
 from sharedlogkv.cli.records import Arguments
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import escape_bytes, escape_text, format_count, format_size, format_table, shorten
-from sharedlogkv.client import Change, Event, Get, Item, LeaseStatus, Operation, OperationResult, Put
+from sharedlogkv.client import Change, Get, Item, LeaseStatus, Operation, OperationResult, Put
 from sharedlogkv.client.model import build_member, to_bytes
 
 VALUE_CHARACTERS: Final = 60
@@ -82,20 +82,14 @@ def format_lease_suffix(item: Item) -> str:
 
 def format_change(change: Change) -> Iterator[str]:
     """Yield a line for each event of a watch. The widths of later keys are unknown, so values are not aligned."""
-    origin = format_origin(change)
+    start = str(change.revision), *format_origin(change)
     for event in change.events:
-        revision, kind, key, value = _format_event_cells(change.revision, event)
+        kind, value = ("delete", "") if event.item is None else ("put", format_value(event.item.value))
         previous = "" if event.previous is None else f"(was {format_value(event.previous.value)})"
         if event.previous is not None and event.item is not None:
             old, value = format_values([event.previous.value, event.item.value])
             previous = f"(was {old})"
-        yield "   ".join(filter(None, (revision, *origin, f"{kind:<6}", key, value, previous)))
-
-
-def _format_event_cells(revision: int, event: Event) -> tuple[str, str, str, str]:
-    if event.item is None:
-        return str(revision), "delete", format_key(event.key), ""
-    return str(revision), "put", format_key(event.key), format_value(event.item.value)
+        yield "   ".join(filter(None, (*start, f"{kind:<6}", format_key(event.key), value, previous)))
 
 
 def build_change(change: Change, *, with_previous: bool = False) -> dict[str, Any]:

@@ -230,7 +230,7 @@ def build_report(
         write_mode=_WRITE_MODES.get(spec.get("writeMode", "leader").lower(), spec.get("writeMode")),
         suspended=spec.get("suspend", False),
         deleting="deletionTimestamp" in metadata,
-        reconciled=_is_reconciled(resource),
+        reconciled=is_reconciled(resource),
         endpoint=status.get("endpoint"),
         etcd_endpoint=status.get("etcdEndpoint"),
         replica_summary=status.get("replicaSummary"),
@@ -257,24 +257,25 @@ def is_running(pod: Manifest) -> bool:
 
 def is_ready(pod: Manifest) -> bool:
     """Return True if the Service sends requests to the pod."""
-    return "deletionTimestamp" not in pod["metadata"] and _find_condition(pod, "Ready").get("status") == "True"
+    return "deletionTimestamp" not in pod["metadata"] and find_condition(pod, "Ready").get("status") == "True"
 
 
 def _find_container(containers: Sequence[Manifest]) -> Manifest:
     return next((container for container in containers if container["name"] == CONTAINER), {})
 
 
-def _find_condition(manifest: Manifest, type_: str) -> Manifest:
+def find_condition(manifest: Manifest, type_: str) -> Manifest:
+    """Return a condition of a Kubernetes object; empty if it is missing."""
     conditions: Sequence[Manifest] = manifest.get("status", {}).get("conditions", ())
     return next((condition for condition in conditions if condition["type"] == type_), {})
 
 
-def _is_reconciled(resource: Manifest) -> bool:
+def is_reconciled(resource: Manifest) -> bool:
     """Return True if the condition `Ready` describes the current generation.
 
     `status.observedGeneration` is not used, because the operator sets it before the result is known.
     """
-    return bool(_find_condition(resource, "Ready").get("observedGeneration") == resource["metadata"]["generation"])
+    return bool(find_condition(resource, "Ready").get("observedGeneration") == resource["metadata"]["generation"])
 
 
 def _find_leader(status: Manifest, statuses: Mapping[str, Manifest]) -> Leader | None:
@@ -396,7 +397,7 @@ def _describe_state(pod: Manifest, container: Manifest, status: Manifest) -> tup
         reason, last_end = stopped.get("reason", "Waiting"), container.get("lastState", {}).get("terminated", {})
         is_out_of_memory = reason == "CrashLoopBackOff" and last_end.get("reason") == "OOMKilled"
         return "OOMKilled" if is_out_of_memory else reason, stopped.get("message", "")
-    if (scheduled := _find_condition(pod, "PodScheduled")).get("status") == "False":
+    if (scheduled := find_condition(pod, "PodScheduled")).get("status") == "False":
         return scheduled.get("reason", "Pending"), scheduled.get("message", "")
     pod_status = pod.get("status", {})
     return pod_status.get("reason") or pod_status.get("phase", "Pending"), pod_status.get("message", "")

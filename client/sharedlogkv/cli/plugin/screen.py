@@ -92,11 +92,10 @@ def _list_facts(report: Report, now: datetime) -> Iterator[tuple[str, str | None
 def _describe_backup(backup: Backup | None, now: datetime) -> str:
     if backup is None:
         return "none yet"
+    age = f"{_age(backup.time, now)} ago"
     if backup.size_bytes is None:
-        return f"{_age(backup.time, now)} ago"
-    return (
-        f"{_age(backup.time, now)} ago, {format_size(backup.size_bytes)}, revision {backup.revision}, {backup.location}"
-    )
+        return age
+    return f"{age}, {format_size(backup.size_bytes)}, revision {backup.revision}, {backup.location}"
 
 
 def _describe_leader(report: Report) -> str:

@@ -6,7 +6,7 @@ from typing import Final
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.kubectl import Manifest
-from sharedlogkv.cli.plugin.report import build_report, is_ready
+from sharedlogkv.cli.plugin.report import build_report, find_condition, is_ready, is_reconciled
 from sharedlogkv.cli.plugin.rescue.progress import Progress
 
 _PAUSE_ANNOTATIONS: Final = ("sharedlog.dev/paused", "sharedlog.dev/plan")
@@ -47,11 +47,6 @@ class StoreState:
         return bool(self.resource["spec"].get("suspend"))
 
     @property
-    def is_reconciled(self) -> bool:
-        """True if the operator has finished a pass over the present spec."""
-        return bool(self.find_condition("Ready").get("observedGeneration") == self.resource["metadata"]["generation"])
-
-    @property
     def needs_leader(self) -> bool:
         """True with the write mode `Leader`."""
         return bool(self.resource["spec"].get("writeMode", "Leader").lower() == "leader")
@@ -74,7 +69,7 @@ class StoreState:
 
     def find_condition(self, type_: str) -> Manifest:
         """Return a condition of the resource; empty if it is missing."""
-        return next((each for each in self.status.get("conditions", ()) if each["type"] == type_), {})
+        return find_condition(self.resource, type_)
 
     def describe_condition(self, type_: str) -> str:
         """Return the reason and the message of a condition that exists."""
@@ -83,7 +78,7 @@ class StoreState:
     def find_stall(self) -> str | None:
         """Return the reason for which a person must act; None if the present spec has no such problem."""
         stalled = self.find_condition("Stalled")
-        if not self.is_reconciled or stalled.get("status") != "True":
+        if not is_reconciled(self.resource) or stalled.get("status") != "True":
             return None
         may_grow = "maxMemory" in self.resource["spec"].get("autoscaling", {})
         will_grow = stalled["reason"] == "MemoryTooLow" and may_grow and not self.find_condition("MemoryLimited")

@@ -5,6 +5,7 @@ from typing import Final
 from sharedlogkv.cli.plugin.discovery import RESOURCE
 from sharedlogkv.cli.plugin.lifecycle.operation import Done, Patch, Pending
 from sharedlogkv.cli.plugin.lifecycle.state import StoreState
+from sharedlogkv.cli.plugin.report import is_reconciled
 from sharedlogkv.cli.terminal.text import format_count
 
 _UNANSWERED: Final = Pending("waiting for the operator", awaits_operator=True)
@@ -33,7 +34,7 @@ class Suspend:
     def judge(self, state: StoreState) -> Pending | Done:
         """Also wait for terminating pods, which may still write."""
         _require_request(state, suspend=True)
-        if not state.is_reconciled:
+        if not is_reconciled(state.resource):
             return _UNANSWERED
         if state.wanted:
             state.require_no_last_copy()
@@ -53,7 +54,7 @@ class Resume:
     def judge(self, state: StoreState) -> Pending | Done:
         """Also wait for the status, so that the next command finds the leader."""
         _require_request(state, suspend=False)
-        if not state.is_reconciled:
+        if not is_reconciled(state.resource):
             return _UNANSWERED
         if not state.wanted:
             return _await_scaling(state)

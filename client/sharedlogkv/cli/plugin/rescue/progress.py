@@ -6,6 +6,7 @@ from typing import Final, Self
 
 from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.plugin.kubectl import Manifest
+from sharedlogkv.cli.plugin.report import find_condition
 from sharedlogkv.cli.plugin.rescue.patches import apply_patch
 
 ANNOTATION: Final = "sharedlog.dev/rescue"
@@ -156,6 +157,5 @@ class Progress:
 
     def find_condition(self, kind: str) -> Manifest:
         """Return a condition; empty unless the operator has written it for the present spec."""
-        wanted = kind, self.manifest["metadata"]["generation"]
-        conditions = self.manifest.get("status", {}).get("conditions", ())
-        return next((each for each in conditions if (each["type"], each.get("observedGeneration")) == wanted), {})
+        condition = find_condition(self.manifest, kind)
+        return condition if condition.get("observedGeneration") == self.manifest["metadata"]["generation"] else {}
