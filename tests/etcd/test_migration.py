@@ -403,3 +403,12 @@ def test_a_store_is_imported_into_another_store(tmp_path):
         fill(old, 100)
         assert Move("import-etcd", old, new).run()["keys"] == 100
         assert content(new) == content(old)
+
+
+@only_import
+def test_a_warning_names_the_credentials_that_were_not_used(move, tmp_path):
+    (tmp_path / "password").write_text("secret")
+    login = "--etcd-user=ada", f"--etcd-password-file={tmp_path}/password"
+    done = slkv(*move.words, *login, "--etcd-key-file=a.key", "--key-file=b.key")
+    unused = re.findall("warning: (.+) is not used", done.stderr)
+    assert (done.returncode, unused) == (0, ["the key file for etcd", "the key file for the store", "--etcd-user"])

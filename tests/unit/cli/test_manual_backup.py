@@ -1,10 +1,10 @@
 """`kubectl slkv backup` without a target reports the outcome of the command, whatever the Job does."""
 
 import json
-from argparse import Namespace
 
 import pytest
 
+from sharedlogkv.cli.arguments import parse_arguments
 from sharedlogkv.cli.errors import CommandFailed
 from sharedlogkv.cli.plugin import backup
 from sharedlogkv.cli.plugin.discovery import StoreResource
@@ -46,7 +46,7 @@ def back_up(monkeypatch):
 
         monkeypatch.setattr(backup, "find_store", find_store)
         monkeypatch.setattr(backup, "POLL_SECONDS", 0)
-        await backup.request_backup(Namespace(output="json"))
+        await backup.request_backup(parse_arguments(["backup", "store", "-o", "json"], {}, is_plugin=True))
 
     return run
 

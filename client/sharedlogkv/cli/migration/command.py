@@ -3,6 +3,7 @@
 import os
 from typing import Final
 
+from sharedlogkv.cli import results
 from sharedlogkv.cli.connection import Connection
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.migration import snapshot_file
@@ -30,7 +31,9 @@ async def migrate(store_connection: Connection, arguments: MigrationArguments) -
         await _require_store(store)
         source, target = (etcd, StoreTarget(store)) if arguments.command == "import-etcd" else (store, EtcdTarget(etcd))
         summary = await copy_all(source, target)
-    _show(summary, source.name, target.gateway.name, as_json=arguments.output == "json")
+    if arguments.etcd_user is not None and not etcd.has_logged_in:
+        streams.warn_unused("--etcd-user", "etcd has not asked for a login")
+    _show(arguments, summary, source.name, target.gateway.name)
 
 
 def _read_login(arguments: MigrationArguments) -> Login | None:
@@ -51,7 +54,7 @@ async def _require_store(store: Gateway) -> None:
         raise CommandFailed("the store's URL leads to an etcd; check --from and --to", ExitStatus.USAGE)
 
 
-def _show(summary: Summary, source: str, target: str, *, as_json: bool) -> None:
+def _show(arguments: MigrationArguments, summary: Summary, source: str, target: str) -> None:
     if summary.expired_keys:
         streams.note(f"left out {format_count(summary.expired_keys, 'key')} whose lease has ended meanwhile")
     if summary.later_keys:
@@ -63,16 +66,13 @@ def _show(summary: Summary, source: str, target: str, *, as_json: bool) -> None:
     accounts = summary.accounts
     for warning in accounts.warnings:
         streams.note(f"warning: {warning}")
-    if as_json:
-        counts = {"keys": summary.keys, "leases": summary.leases, "expiredKeys": summary.expired_keys}
-        revisions = {"sourceRevision": summary.source_revision, "targetRevision": summary.target_revision}
-        later = {"laterRevisions": summary.later_revisions, "laterKeys": summary.later_keys}
-        names = {"users": accounts.users, "roles": accounts.roles, "warnings": accounts.warnings}
-        streams.write_json({**counts, **revisions, **later, **names})
-    else:
-        copied = f"{format_count(summary.keys, 'key')} and {format_count(summary.leases, 'lease')}"
-        copied += f" of revision {summary.source_revision}"
-        if accounts.users or accounts.roles:
-            copied += f", {format_count(len(accounts.users), 'user')} and {format_count(len(accounts.roles), 'role')}"
-        result = f"{target} is at revision {summary.target_revision}"
-        streams.write_lines([f"copied and verified {copied}; {result}"])
+    counts = {"keys": summary.keys, "leases": summary.leases, "expiredKeys": summary.expired_keys}
+    revisions = {"sourceRevision": summary.source_revision, "targetRevision": summary.target_revision}
+    later = {"laterRevisions": summary.later_revisions, "laterKeys": summary.later_keys}
+    names = {"users": accounts.users, "roles": accounts.roles, "warnings": accounts.warnings}
+    copied = f"{format_count(summary.keys, 'key')} and {format_count(summary.leases, 'lease')}"
+    copied += f" of revision {summary.source_revision}"
+    if accounts.users or accounts.roles:
+        copied += f", {format_count(len(accounts.users), 'user')} and {format_count(len(accounts.roles), 'role')}"
+    result = f"{target} is at revision {summary.target_revision}"
+    results.show(arguments, [f"copied and verified {copied}; {result}"], {**counts, **revisions, **later, **names})

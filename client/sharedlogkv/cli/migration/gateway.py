@@ -13,6 +13,7 @@ import aiohttp
 
 from sharedlogkv.cli.connection import Connection
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.terminal import streams
 from sharedlogkv.client.connector import Connector, complete_tls
 from sharedlogkv.client.retries import logger
 from sharedlogkv.client.store import build_tls_context
@@ -154,13 +155,13 @@ def _parse_json(body: bytes) -> Any:
 @contextlib.asynccontextmanager
 async def open_gateway(name: str, connection: Connection, login: Login | None = None) -> AsyncIterator[Gateway]:
     """Yield a client. Raises `CommandFailed` if a URL or a file of `connection` is not usable."""
-    async with contextlib.AsyncExitStack() as stack:
-        try:
-            tls = build_tls_context(connection.ca, connection.ca_file, connection.cert_file, connection.key_file)
-            tls = complete_tls(tls, _complete_urls(connection, login))
-            timeout = aiohttp.ClientTimeout(total=connection.timeout_seconds / 2)  # leaves time for another URL
-            session = aiohttp.ClientSession(connector=Connector(ssl=tls or True), timeout=timeout)
-            gateway = Gateway(name, await stack.enter_async_context(session), connection, login)
-        except (OSError, ValueError) as error:
-            raise CommandFailed(f"can't connect to {name}: {error}", ExitStatus.USAGE) from error
-        yield gateway
+    if connection.key_file and not connection.cert_file:
+        streams.warn_unused(f"the key file for {name}", "no client certificate is given")
+    try:
+        tls = build_tls_context(connection.ca, connection.ca_file, connection.cert_file, connection.key_file)
+        tls = complete_tls(tls, _complete_urls(connection, login))
+    except (OSError, ValueError) as error:
+        raise CommandFailed(f"can't connect to {name}: {error}", ExitStatus.USAGE) from error
+    timeout = aiohttp.ClientTimeout(total=connection.timeout_seconds / 2)  # leaves time for another URL
+    async with aiohttp.ClientSession(connector=Connector(ssl=tls or True), timeout=timeout) as session:
+        yield Gateway(name, session, connection, login)

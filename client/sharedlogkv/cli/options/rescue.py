@@ -9,8 +9,10 @@ from typing import Any, Final
 from sharedlogkv.cli import argument_types as types
 from sharedlogkv.cli.options.command import Command, Parser
 from sharedlogkv.cli.records import Arguments, Handler, Needs
+from sharedlogkv.cli.terminal import streams
 
 _PATCH_EXAMPLE: Final = '{"topic":{"replicationFactor":5}}'
+_PLAN_OPTIONS: Final = ("--file", "--topic", "--bootstrap-servers", "--patch", "--allow-data-loss", "--wait")
 
 
 def _parse_file(text: str) -> str:
@@ -31,9 +33,18 @@ def _parse_servers(text: str) -> str:
     return text
 
 
+def _merge_members(pairs: Sequence[tuple[str, Any]]) -> dict[str, Any]:
+    """Return an object of `--patch`, in which the last value of a name wins."""
+    members = dict(pairs)
+    for name, value in pairs:
+        if value != members[name]:
+            streams.warn_unused(f'"{name}": {json.dumps(value)} of --patch', "a later value or an option replaces it")
+    return members
+
+
 def _parse_patch(text: str) -> dict[str, Any]:
     try:
-        patch = json.loads(text)
+        patch = json.loads(text, object_pairs_hook=_merge_members)
     except ValueError:
         patch = None
     if not isinstance(patch, dict) or not all(k in ("kafka", "topic") and isinstance(patch[k], dict) for k in patch):
@@ -71,12 +82,16 @@ def _add_options(command: Parser) -> None:
     add("--cancel", action="store_true", help="end a rescue that has not replaced the pods yet, and resume the writes")
 
 
-def _finish(arguments: argparse.Namespace, _words: Sequence[str]) -> None:
+def _finish(arguments: argparse.Namespace, words: Sequence[str]) -> None:
+    for option in (word.partition("=")[0] for word in words):
+        if arguments.cancel and option in _PLAN_OPTIONS:
+            streams.warn_unused(option, "--cancel only ends the store's present rescue")
     changes: dict[str, Any] = {"kafka": {}, "topic": {}} | (arguments.patch or {})
     if arguments.topic:
-        changes["topic"]["name"] = arguments.topic
+        changes["topic"] = _merge_members([*changes["topic"].items(), ("name", arguments.topic)])
     if arguments.bootstrap_servers:
-        changes["kafka"]["bootstrapServers"] = arguments.bootstrap_servers
+        servers = "bootstrapServers", arguments.bootstrap_servers
+        changes["kafka"] = _merge_members([*changes["kafka"].items(), servers])
     arguments.changes = {section: values for section, values in changes.items() if values}
 
 

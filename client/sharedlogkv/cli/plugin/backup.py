@@ -8,8 +8,9 @@ from collections.abc import Sequence
 from typing import Final
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
-from sharedlogkv.cli.plugin.discovery import RESOURCE, StoreResource, find_store
+from sharedlogkv.cli.plugin.discovery import RESOURCE, StoreResource, find_store, warn_of_unused_credentials
 from sharedlogkv.cli.plugin.kubectl import Kubectl, Manifest
+from sharedlogkv.cli.plugin.report import find_condition
 from sharedlogkv.cli.records import Arguments
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import escape_text, format_count, format_size
@@ -21,6 +22,7 @@ _STARTING_REASONS: Final = ("ContainerCreating", "PodInitializing", "ErrImagePul
 
 async def request_backup(arguments: Arguments) -> None:
     """Back up the store that the arguments name to its `spec.backup.destination`, and print the result."""
+    warn_of_unused_credentials(arguments)
     store = await find_store(arguments)
     await _check_cron_job(store)
     job = f"{store.name[:50]}-manual-{secrets.token_hex(3)[:5]}"  # The name of a Job has at most 63 characters.
@@ -55,9 +57,8 @@ async def _check_cron_job(store: StoreResource) -> None:
     if re.findall(r"--recipient=(\w+)", json.dumps(found[0]["spec"])) != recipients:
         problem = f"the CronJob {store.name} does not follow spec.backup.recipients yet"
         raise CommandFailed(f"{problem}; try again, or see `kubectl slkv status {store.name}`", ExitStatus.UNAVAILABLE)
-    for condition in store.manifest.get("status", {}).get("conditions", ()):
-        if (condition["type"], condition["reason"]) == ("BackedUp", "BackupNotScheduled"):
-            streams.note(f"warning: {condition['message']}")
+    if (condition := find_condition(store.manifest, "BackedUp")).get("reason") == "BackupNotScheduled":
+        streams.note(f"warning: {condition['message']}")
 
 
 async def _wait_for_result(store: StoreResource, job_name: str) -> Manifest:

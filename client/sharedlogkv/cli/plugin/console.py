@@ -29,6 +29,10 @@ async def serve_console(arguments: ConsoleArguments) -> None:
     if arguments.cert_file is not None:
         message = "the console needs a token, because every local program could use the certificate; pass --token-file"
         raise CommandFailed(message, ExitStatus.USAGE)
+    if arguments.key_file is not None:
+        streams.warn_unused("--key-file", "the console needs a token")
+    if arguments.output == "json":
+        streams.warn_unused("--output json", "this command prints only an address")
     store = await find_store(arguments)
     if store.manifest["spec"].get("console", {}).get("enabled") is False:
         raise CommandFailed(f"the store {store.name} has no console; set spec.console.enabled to true")

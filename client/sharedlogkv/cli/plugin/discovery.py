@@ -14,6 +14,7 @@ from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.kubectl import LOOPBACK, Kubectl, Manifest
 from sharedlogkv.cli.plugin.report import is_ready, is_running
 from sharedlogkv.cli.records import Arguments, ClusterArguments, Needs
+from sharedlogkv.cli.terminal import streams
 from sharedlogkv.client.backups import BackupSource
 from sharedlogkv.inputs.saved import to_utf8
 
@@ -90,6 +91,17 @@ class StoreResource:
         if missing := [entry for entry in ("SLKV_TOKEN", "ca.crt") if not data.get(entry)]:
             raise CommandFailed(f"the Secret {name} lacks {' and '.join(missing)}; check that the operator runs")
         return {entry: base64.b64decode(value) for entry, value in data.items()}
+
+
+def warn_of_unused_credentials(arguments: Arguments, *, asks_admin_ports: bool = False) -> None:
+    """Name the credentials that a command without a connection to the data port does not send."""
+    files = {"--cert-file": arguments.cert_file, "--key-file": arguments.key_file}
+    cause = "this command logs in with --token-file, or else with the admin Secret"
+    if not asks_admin_ports:
+        files |= {"--token-file": arguments.token_file, "--ca-file": arguments.ca_file}
+        cause = "this command acts only through kubectl, with your rights in Kubernetes"
+    for option in filter(files.get, files):
+        streams.warn_unused(option, cause)
 
 
 def build_kubectl(arguments: ClusterArguments) -> Kubectl:

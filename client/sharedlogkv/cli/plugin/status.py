@@ -9,7 +9,7 @@ from typing import Final, TypeVar
 
 from sharedlogkv.cli.errors import CommandFailed
 from sharedlogkv.cli.plugin.admin_port import fetch_statuses
-from sharedlogkv.cli.plugin.discovery import StoreResource, find_store
+from sharedlogkv.cli.plugin.discovery import StoreResource, find_store, warn_of_unused_credentials
 from sharedlogkv.cli.plugin.kubectl import Manifest
 from sharedlogkv.cli.plugin.next_steps import choose_next_steps
 from sharedlogkv.cli.plugin.report import build_report, is_running
@@ -23,6 +23,7 @@ _T = TypeVar("_T")
 
 async def show_store(arguments: Arguments) -> None:
     """Print the state of the store that the arguments name."""
+    warn_of_unused_credentials(arguments, asks_admin_ports=True)
     store = await find_store(arguments)
     gaps: list[str] = []
 

@@ -3,8 +3,9 @@
 from datetime import UTC, datetime
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
-from sharedlogkv.cli.plugin.discovery import RESOURCE, build_kubectl, describe_namespace
+from sharedlogkv.cli.plugin.discovery import RESOURCE, build_kubectl, describe_namespace, warn_of_unused_credentials
 from sharedlogkv.cli.plugin.kubectl import Manifest
+from sharedlogkv.cli.plugin.report import find_condition
 from sharedlogkv.cli.records import Arguments
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import format_duration, format_table
@@ -18,6 +19,7 @@ async def show_stores(arguments: Arguments) -> None:
         names = ", ".join(str(store["name"]) for store in stores) or "none"
         message = f"`kubectl slkv {arguments.command}` needs the name of a store; the stores in {where} are: {names}"
         raise CommandFailed(message, ExitStatus.USAGE)
+    warn_of_unused_credentials(arguments)
     if arguments.output == "json":
         streams.write_json({"stores": stores})
     elif stores:
@@ -29,11 +31,10 @@ async def show_stores(arguments: Arguments) -> None:
 
 def _describe(manifest: Manifest) -> dict[str, str | None]:
     status = manifest.get("status", {})
-    reasons = {condition["type"]: condition["reason"] for condition in status.get("conditions", ())}
     return {
         "name": manifest["metadata"]["name"],
         "ready": status.get("replicaSummary"),
-        "status": reasons.get("Ready"),
+        "status": find_condition(manifest, "Ready").get("reason"),
         "leader": status.get("leader", {}).get("name"),
         "lastBackup": status.get("backup", {}).get("lastSuccess", {}).get("completionTime"),
     }

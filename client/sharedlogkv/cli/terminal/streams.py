@@ -92,6 +92,11 @@ def note(message: str) -> None:
         print(f"slkv: {escape_text(message)}", file=sys.stderr)
 
 
+def warn_unused(argument: str, cause: str) -> None:
+    """Name an argument that has no effect. It is no error, because scripts for earlier releases may pass it."""
+    note(f"warning: {argument} is not used, because {cause}")
+
+
 @contextlib.contextmanager
 def hide_log(*, below: int) -> Iterator[None]:
     """Leave out the client's log messages below a level during the block."""

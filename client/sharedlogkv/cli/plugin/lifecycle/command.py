@@ -11,7 +11,7 @@ from sharedlogkv.cli import results
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.options.lifecycle import OperationArguments
 from sharedlogkv.cli.plugin.admin_port import fetch_statuses
-from sharedlogkv.cli.plugin.discovery import RESOURCE, StoreResource, find_store
+from sharedlogkv.cli.plugin.discovery import RESOURCE, StoreResource, find_store, warn_of_unused_credentials
 from sharedlogkv.cli.plugin.kubectl import Manifest
 from sharedlogkv.cli.plugin.lifecycle.operation import Done, Operation, Patch, Pending
 from sharedlogkv.cli.plugin.lifecycle.promotion import NotPromoted, Promote
@@ -31,6 +31,7 @@ ReadState = Callable[[], Awaitable[StoreState]]
 
 async def run_operation(arguments: OperationArguments) -> None:
     """Run `kubectl slkv restart`, `suspend`, `resume` or `promote`."""
+    warn_of_unused_credentials(arguments, asks_admin_ports=arguments.command == "restart")
     store = await find_store(arguments)
     read = partial(_read_state, store, with_deployment=arguments.command != "promote")
     state = await read()  # This needs the rights of the wait, so a missing right changes nothing.

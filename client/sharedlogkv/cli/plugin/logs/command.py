@@ -8,7 +8,7 @@ from typing import Final
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.options.lifecycle import LogsArguments
-from sharedlogkv.cli.plugin.discovery import RESOURCE, StoreResource, find_store
+from sharedlogkv.cli.plugin.discovery import RESOURCE, StoreResource, find_store, warn_of_unused_credentials
 from sharedlogkv.cli.plugin.logs.lines import LogLine, format_json, format_text
 from sharedlogkv.cli.plugin.logs.pod_log import Container, PodLog, find_container
 from sharedlogkv.cli.terminal import streams
@@ -20,6 +20,7 @@ MERGE_SECONDS: Final = 0.5
 
 async def show_logs(arguments: LogsArguments) -> None:
     """Run `kubectl slkv logs`."""
+    warn_of_unused_credentials(arguments)
     store = await find_store(arguments)
     log = MergedLog(store, format_json if arguments.output == "json" else format_text, since=arguments.since)
     unread = await log.show_past(tail=arguments.tail, previous=arguments.previous)

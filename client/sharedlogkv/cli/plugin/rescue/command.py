@@ -5,6 +5,7 @@ import json
 import logging
 from functools import partial
 
+from sharedlogkv.cli import results
 from sharedlogkv.cli.backup.age_keys import AgeKeys
 from sharedlogkv.cli.backup.restore import restore_file, verify_file
 from sharedlogkv.cli.backup.summary import Summary
@@ -57,6 +58,8 @@ async def _rescue(store: RescuedStore, arguments: RescueArguments) -> None:
     secrets = {name: await store.read_secret(name) for name in list_key_secrets(progress)}
     encryption = plan_encryption(progress, seen, secrets)
     if not needs_rescue(progress, seen, arguments.changes, encryption):
+        if arguments.file is not None:
+            streams.warn_unused("--file", "the store needs no rescue; `kubectl slkv backup` saves its data")
         state = f"the store serves from the topic {progress.topic['name']}, and reports no loss"
         _show(arguments, {"result": "NotNeeded"}, f"{state}; to move it, name another --topic or --bootstrap-servers")
         return
@@ -126,7 +129,4 @@ def _show_result(arguments: RescueArguments, plan: RescuePlan, summary: Summary)
 
 
 def _show(arguments: RescueArguments, document: Manifest, line: str) -> None:
-    if arguments.output == "json":
-        streams.write_json(document)
-    else:
-        streams.write_lines([escape_text(line)])
+    results.show(arguments, [escape_text(line)], document)
