@@ -1,6 +1,8 @@
 """`POST /v1/txn`: turns a JSON document into a transaction, and its result into JSON. See docs/http-api.md."""
 
 import functools
+import itertools
+import json
 from collections.abc import Callable
 from typing import Final
 
@@ -9,7 +11,7 @@ import orjson
 from msgspec import UNSET, UnsetType
 
 from sharedlogkv.inputs.saved import to_utf8
-from sharedlogkv_replica.core.json_members import has_repeated_member
+from sharedlogkv_replica.core.json_members import has_repeated_member, join_members
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.writes.transactions import (
     Condition,
@@ -32,6 +34,9 @@ from sharedlogkv_replica.http_server.urls import NO_PARAMETERS, parse_query
 from sharedlogkv_replica.service.state import StoreState
 
 PATH: Final = "/v1/txn"
+
+_MAX_OBJECTS: Final = 4096
+"""Bounds the work for dropped lists, which `check_lengths` does not see."""
 
 _DECODER: Final = msgspec.json.Decoder(TransactionJson)
 _ANY_VERSION: Final[frozenset[Revision]] = frozenset()
@@ -96,11 +101,26 @@ def parse_transaction(request: Request) -> tuple[Transaction, bool]:
         raise RequestRefused("bad-request", f"the body is not a transaction: {str(error)[:200]}") from None
     check_lengths(document.conditions, document.then, document.otherwise or ())
     if has_repeated_member(text):
-        raise RequestRefused("bad-request", 'an object has two members with the same name; join them, such as two "if"')
+        _check_repeated_members(text)
     conditions = [_parse_condition(each, f"if[{at}]") for at, each in enumerate(document.conditions)]
     then = [_parse_operation(each, f"then[{at}]", request) for at, each in enumerate(document.then)]
     otherwise = [_parse_operation(each, f"else[{at}]", request) for at, each in enumerate(document.otherwise or ())]
     return Transaction(tuple(then), tuple(conditions), tuple(otherwise)), document.otherwise is not UNSET
+
+
+def _check_repeated_members(text: bytes) -> None:
+    """Raise `RequestRefused` if the decoder has dropped a condition or an operation."""
+    numbers = itertools.count()
+
+    def join(pairs: list[tuple[str, object]]) -> dict[str, object]:
+        if next(numbers) > _MAX_OBJECTS:
+            raise ValueError("its repeated members have too many entries")
+        return join_members(pairs)
+
+    try:
+        json.loads(text, object_pairs_hook=join)
+    except ValueError as error:
+        raise RequestRefused("bad-request", f"the body is not a transaction: {error}") from None
 
 
 def _parse_condition(document: ConditionJson, place: str) -> Condition:

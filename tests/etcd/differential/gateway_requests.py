@@ -251,7 +251,7 @@ ONLY_WE_ACCEPT = [
     *(Request(RANGE, f'{{"key":"{text}"}}')
       for text in ("+_8=", "-/8", "YQ=", "YQ==\\n", "YQ\\r\\n==", "YQ\\n\\n", "YWFh=", "YWFh====")),
     *map(_list_all, ('"unknown":NaN', '"unknown":"\\ud800"', '"keysOnly":null,"keys_only":true')),
-    _list_all('"limit":null,"limit":1'),
+    *map(_list_all, ('"limit":1,"limit":2', '"limit":null,"limit":1', '"limit":1,"limit":null')),
     Request(RANGE, b'{"key":"YQ==","unknown":"\xff"}'),
     *(Request(RANGE, GET_A, {name: "Bearer TOKEN"})
       for name in ("Authorization", "Grpc-Metadata-Token", "Grpc-Metadata-Authorization")),

@@ -137,6 +137,8 @@ async def test_a_body_that_is_no_transaction_is_refused(client: Client) -> None:
     bodies += [b'{"when":[]}', b'{"if":{}}', b'{"then":null}', b'{"else":null}', b'{"else":"a"}', b'{"then":[[]]}']
     bodies += [b'{"then":[{"get":"\\ud800"}]}', b'{"then":[{"get":"\xff"}]}', b'{"\xff":1}']
     bodies += [b'{"if":[{"key":"a","exists":true}],"if":[]}', b'{"then":[{"delete":"a\\\\","\\u0064elete":"\\""}]}']
+    bodies += [b'{"then":[{"get":"a"}],"then":[{"get":"b"}]}']
+    bodies += [b'{"then":[%b],"then":[{"get":"a"}]}' % b",".join([b'{"get":"a"}'] * 5000)]
     for body in bodies:
         assert (await client.ask("POST", "/v1/txn", body=body)).problem == "bad-request", body[:40]
     assert (await client.ask("POST", "/v1/txn?ttl=5", body=b"{}")).problem == "bad-request"

@@ -85,6 +85,10 @@ def test_a_request_may_have_the_forms_that_etcd_accepts(body, fields):
     assert parse(body) == [pb.RangeRequest(**fields)]
 
 
+def test_the_last_value_of_a_repeated_field_counts():
+    assert parse('{"limit":1,"key":"YQ==","limit":2,"key":"YQ=="}') == [pb.RangeRequest(key=b"a", limit=2)]
+
+
 def test_a_body_may_have_any_number_of_messages():
     assert parse(" \n") == []
     assert [each.limit for each in parse('{"limit":1}{"limit":2}\r\n {"limit":3}\n')] == [1, 2, 3]
@@ -103,8 +107,8 @@ _MALFORMED = {
     "text for a truth": ('{"success":[{"request_put":{"prev_kv":"false"}}]}', "prev_kv must be true or false"),
     "two of a oneof": ('{"compare":[{"version":1,"value":""}]}', "target_union of a Compare is set twice"),
     "both spellings": ('{"compare":[{"range_end":"","rangeEnd":""}]}', "range_end of a Compare is set twice"),
-    "repeated member": ('{"compare":[{"version":1}],"compare":[]}', "compare of a TxnRequest is set twice"),
-    "repeated as null": ('{"compare":[{"version":1}],"compare":null}', "compare of a TxnRequest is set twice"),
+    "repeated member": ('{"compare":[{"version":1}],"compare":[]}', "'compare' is set twice"),
+    "repeated as null": ('{"compare":[{"version":1}],"compare":null}', "'compare' is set twice"),
     "object for an array": ('{"compare":{}}', "compare must be an array"),
     "array": ("[]", "a TxnRequest must be an object"),
     "cut": ('{"compare":', "Expecting value"),

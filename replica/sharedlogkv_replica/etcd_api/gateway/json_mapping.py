@@ -20,6 +20,7 @@ from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import DecodeError, Message
 from google.protobuf.message_factory import GetMessageClass
 
+from sharedlogkv_replica.core.json_members import join_members
 from sharedlogkv_replica.etcd_api.encoding import encode_field, encode_number
 from sharedlogkv_replica.etcd_api.errors import REQUEST_TOO_LARGE, build_error
 from sharedlogkv_replica.grpc_server.status import INVALID_ARGUMENT, StatusError
@@ -84,10 +85,10 @@ def _parse_fields(document: object, descriptor: Any, depth: int) -> dict[str, An
     if depth > _MAX_DEPTH:
         raise RecursionError
     fields, parsed, used = _index_fields(descriptor), {}, set()
-    for name, value in document:
-        field = fields.get(name)
-        if field is None or (value is None and name not in parsed):
+    for name, value in join_members(pair for pair in document if pair[0] in fields).items():
+        if value is None:
             continue
+        field = fields[name]
         place = field.containing_oneof or field
         if place in used:
             raise ValueError(f"{place.name} of a {descriptor.name} is set twice")
