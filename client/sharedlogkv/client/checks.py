@@ -1,17 +1,23 @@
 """Checks the types of arguments before anything is sent. Messages name the argument and the type, never the value.
 
-Earlier releases checked no types. A form that worked there and has only one meaning is still accepted. For example,
+Earlier releases checked no types. A form that gave the right result there is still accepted. For example,
 an id, a token or a number may have been stored as a value, and so be bytes.
 """
 
 import contextlib
 import inspect
+import os
 from collections.abc import Callable, Iterable
 from typing import Any, Final, NoReturn, SupportsFloat, SupportsInt, TypeVar
 
 from sharedlogkv.inputs.typed import parse_whole_seconds
 
 _T = TypeVar("_T")
+
+TRUTH: Final = {
+    **dict.fromkeys(("on", "true", "yes", "1"), True),
+    **dict.fromkeys(("off", "false", "no", "0"), False),
+}
 
 _VALUE_ADVICE: Final = {
     bool: 'write a flag as "on" or "off"',
@@ -42,7 +48,9 @@ def key(name: str, given: object, advice: str = "") -> str | bytes:
 
 
 def prefix(name: str, given: object) -> str | bytes:
-    """Return a prefix."""
+    """Return a prefix or a bound of a range. A number, such as a year, stands for its digits."""
+    if isinstance(given, int) and not isinstance(given, bool):
+        return str(given)
     return key(name, given, '"" means all keys' if given is None else "")
 
 
@@ -66,8 +74,8 @@ def lease_id(name: str, given: object) -> str:
 
 
 def flag(name: str, given: object) -> bool:
-    """Return a truth value. Text is refused, because "false" would be true."""
-    if given is not None and not isinstance(given, int):
+    """Return a truth value. Text must say "true", because "false", or a prefix in the wrong place, is true too."""
+    if given and isinstance(word := _decode(given), str | os.PathLike) and not TRUTH.get(str(word).lower()):
         refuse(name, given, "True or False")
     return bool(given)
 
@@ -79,11 +87,16 @@ def integer(name: str, given: object, advice: str = "") -> int:
     return given if isinstance(given, int) else int(given)
 
 
+def version(name: str, given: object) -> int:
+    """Return a version. "0" is refused, because `NO_VERSION` prints so too."""
+    return revision(name, given) or (0 if given is False else integer(name, given))
+
+
 def revision(name: str, given: object) -> int:
-    """Return a revision or a version, also from its digits. "0" is refused, because `NO_VERSION` prints so too."""
+    """Return a revision, also from its digits."""
     if given is False:  # as from `exists and version`
         return 0
-    if isinstance(digits := _decode(given), str) and digits.isdecimal() and int(digits):
+    if isinstance(digits := _decode(given), str) and digits.isdecimal():
         return int(digits)
     field = next((field for field in ("version", "revision") if hasattr(given, field)), None)
     return integer(name, given, f"pass its `.{field}`" if field else "")
@@ -96,15 +109,15 @@ def state(name: str, given: object) -> int | str:
 
 def ttl_seconds(name: str, given: object) -> int:
     """Return a time to live, also from the text that the HTTP API takes."""
-    if isinstance(given, str | bytes):
+    if isinstance(duration := _decode(given), str):
         with contextlib.suppress(ValueError):
-            return parse_whole_seconds(text(name, given))
+            return parse_whole_seconds(duration)
     return integer(name, given, "give whole seconds")
 
 
 def seconds(name: str, given: object) -> float:
     """Return a duration."""
-    if isinstance(given, bool) or not isinstance(given, SupportsFloat):
+    if not isinstance(given, SupportsFloat):
         refuse(name, given, "a number of seconds")
     return given if isinstance(given, int) else float(given)
 
@@ -125,7 +138,7 @@ def function(name: str, given: _T, parameters: tuple[str, ...]) -> _T:
 def sequence(name: str, given: Iterable[_T], kinds: tuple[type, ...]) -> tuple[_T, ...]:
     """Return the members of an iterable, which must be instances of `kinds`."""
     expected = " or ".join(kind.__name__ for kind in kinds)
-    if isinstance(given, (str, bytes, dict, *kinds)) or not hasattr(given, "__iter__"):
+    if not hasattr(given, "__iter__"):
         refuse(name, given, f"a list of {expected}", "put it in brackets" if isinstance(given, kinds) else "")
     members = tuple(given)
     for index, member in enumerate(members):
@@ -142,4 +155,4 @@ def _is_whole(number: SupportsInt) -> bool:
 
 
 def _decode(given: object) -> object:
-    return given.decode(errors="replace") if isinstance(given, bytes) else given
+    return given.decode(errors="replace") if isinstance(given, bytes | bytearray) else given

@@ -114,7 +114,7 @@ class Lock:
         self, value: str | bytes, ttl_seconds: int, timeout_seconds: float | None
     ) -> AsyncIterator[HeldLock]:
         """See `Store.lock`."""
-        value = checks.optional(checks.value, "value", value) or b""
+        value = checks.value("value", value or b"")
         timeout_seconds = checks.optional(checks.seconds, "timeout_seconds", timeout_seconds)
         if timeout_seconds is not None and not timeout_seconds >= 0:
             raise ValueError(f"timeout_seconds is {timeout_seconds}; it must be None, or at least 0")

@@ -48,7 +48,7 @@ class Mirror(MirrorContent[Value]):
 
     def _read(self) -> State:
         if not self._state.log_id:
-            raise RuntimeError(f"the mirror is not loaded; {_USAGE}")
+            self._warn_once(f"the mirror of {self._name('')!r} is not loaded, so it has no keys; {_USAGE}")
         return self._state
 
     async def wait(self, state: str | int) -> None:
@@ -165,7 +165,10 @@ class Mirror(MirrorContent[Value]):
         state.edits += len(change.events)
 
     def _strip_prefix(self, key: str) -> str:
-        return to_key(to_bytes(key)[len(self._prefix) :])
+        name = to_key(to_bytes(key)[len(self._prefix) :])
+        if name.startswith("/") and self._prefix[-1:] not in (b"", b"/"):
+            self._warn_once(f"names in the mirror of {self._name('')!r} begin with a slash; mirror {self._name('/')!r}")
+        return name
 
     def _notify(self) -> None:
         self._updated.set()

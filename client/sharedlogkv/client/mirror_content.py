@@ -5,7 +5,7 @@ import math
 import time
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Final, TypeAlias, cast
+from typing import TYPE_CHECKING, Any, TypeAlias, cast
 
 from sharedlogkv.client import checks
 from sharedlogkv.client.errors import LogChanged, StoreError
@@ -23,11 +23,6 @@ else:
 
 OnChange: TypeAlias = Callable[[dict[str, Value | None]], object]
 """Gets the changed keys, without the prefix, with their new values. A deleted key has None."""
-
-_TRUTH: Final = {
-    **dict.fromkeys(("on", "true", "yes", "1"), True),
-    **dict.fromkeys(("off", "false", "no", "0"), False),
-}
 
 
 @dataclass(slots=True)
@@ -72,7 +67,7 @@ class MirrorContent(Mapping[str, Value]):
             raise TypeError('decode=bool would read "off" as True; read a flag with `mirror.is_on(key)`')
         self._prefix = prefix
         self._decode = None if decode is None else checks.function("decode", decode, ("text",))
-        self._invalid_flags: dict[str, bytes] = {}
+        self._warnings: dict[str, bytes] = {}
 
     @abc.abstractmethod
     def _peek(self) -> State:
@@ -86,7 +81,7 @@ class MirrorContent(Mapping[str, Value]):
         return self._look_up(self._read().values, key)
 
     def __contains__(self, key: object) -> bool:
-        return _check_key(key) in self._read().values
+        return _to_name(key) in self._read().values
 
     def __iter__(self) -> Iterator[str]:
         return iter(tuple(self._read().values))
@@ -111,13 +106,12 @@ class MirrorContent(Mapping[str, Value]):
         Return `default` if the key is missing. Also do so for any other value, with one warning in the log, so that a
         mistyped flag fails no request.
         """
-        key, default = _check_key(key), checks.flag("default", default)
+        key, default = _to_name(key), checks.flag("default", default)
         if (raw := self._read().values.get(key)) is None:
             return default
-        truth = _TRUTH.get(raw.decode("utf-8-sig", "replace").strip().lower())
-        if truth is None and self._invalid_flags.get(key) != raw:
-            self._invalid_flags[key] = raw
-            logger.warning("the flag %r is neither on nor off, so it counts as %s", self._name(key), default)
+        truth = checks.TRUTH.get(raw.decode("utf-8-sig", "replace").strip().lower())
+        if truth is None:
+            self._warn_once(f"the flag {self._name(key)!r} is neither on nor off, so its default counts", raw)
         return default if truth is None else truth
 
     @property
@@ -145,9 +139,11 @@ class MirrorContent(Mapping[str, Value]):
         return self._read().access_filter
 
     def _look_up(self, values: Mapping[str, bytes], key: str) -> Value:
-        raw = values[_check_key(key)]
+        raw = values[_to_name(key)]
         if self._decode is None:
             return cast(Value, raw)
+        if self._decode is cast(object, str) and raw.endswith(b"\n") and raw.count(b"\n") == 1:
+            self._warn_once(f"the value of {self._name(key)!r} ends with a line break; decode=str.strip removes it")
         try:
             return self._decode(raw.decode("utf-8-sig"))
         except Exception as error:  # A KeyError would make the key look missing.
@@ -163,6 +159,12 @@ class MirrorContent(Mapping[str, Value]):
                 logger.warning("a change is not passed to on_change: %s", error)
         return changes
 
+    def _warn_once(self, message: str, value: bytes = b"") -> None:
+        """Log a warning, and repeat it only for another value."""
+        if self._warnings.get(message) != value:
+            self._warnings[message] = value
+            logger.warning("%s", message)
+
     def _log_failed_callback(self, error: BaseException) -> None:
         logger.error("on_change of the mirror of %r has failed", self._name(""), exc_info=error)
 
@@ -170,6 +172,6 @@ class MirrorContent(Mapping[str, Value]):
         return to_key(self._prefix) + to_key(key)
 
 
-def _check_key(key: object) -> Any:
-    """Return a key as text. None stays, and so counts as missing, as in `mirror.get(request.GET.get("name"))`."""
-    return key if isinstance(key, str | None) else to_key(checks.key("the key", key))
+def _to_name(key: object) -> Any:
+    """Return a key as text. Another type counts as missing, as None in `mirror.get(request.GET.get("name"))`."""
+    return to_key(bytes(key)) if isinstance(key, bytes | bytearray | memoryview) else key

@@ -34,6 +34,7 @@ from sharedlogkv.client.model import (
     to_key,
 )
 from sharedlogkv.client.multiplexer import Multiplexer
+from sharedlogkv.client.retries import logger
 from sharedlogkv.client.transactions import (
     OPERATIONS,
     Compare,
@@ -109,7 +110,7 @@ class Store:
     ) -> None:
         if bearer_token and not isinstance(bearer_token, str) and not callable(bearer_token):
             checks.refuse("bearer_token", bearer_token, "str or a function")
-        ca = checks.optional(checks.text, "ca", ca)
+        ca = checks.optional(checks.text, "ca", ca or None)
         timeout_seconds = checks.seconds("timeout_seconds", timeout_seconds)
         if urls is None:
             access = read_store_access(os.environ)
@@ -135,7 +136,7 @@ class Store:
             ],
             bearer_token=bearer_token,
             tls=tls,
-            server_name=checks.optional(checks.text, "server_name", server_name),
+            server_name=checks.optional(checks.text, "server_name", server_name or None),
             timeout_seconds=timeout_seconds,
         )
         self._create_parts()
@@ -259,7 +260,9 @@ class Store:
             "lease": checks.optional(checks.lease_id, "lease", lease),
             "ttl": checks.optional(checks.ttl_seconds, "ttl_seconds", ttl_seconds),
         }
-        body = to_bytes(checks.value("value", value))
+        if (content := checks.optional(checks.value, "value", value)) is None:
+            logger.warning('None is stored as an empty value of %r; write "", or delete the key', key)
+        body = to_bytes(content or b"")
         return await self._write(Request("PUT", _key_path(key), query, _build_condition_headers(if_version), body))
 
     async def delete(self, key: str | bytes, *, if_version: int | None = None) -> Written:
@@ -406,10 +409,9 @@ class Store:
             **_build_range_query(prefix, start, end),
             "key": checks.optional(checks.key, "key", key),
             "from": checks.optional(checks.state, "after", after),
-            "previous": "true" if checks.flag("previous", previous) else None,
+            "previous": "true" if previous else None,
             "consistency": checks.optional(checks.text, "consistency", consistency),
         }
-        progress = checks.flag("progress", progress)
         checks.seconds("progress_seconds", progress_seconds)
         return Watch(
             self._transport, query, progress=progress, progress_seconds=progress_seconds, multiplexer=self._multiplexer
@@ -446,8 +448,8 @@ class Store:
         """Return a local copy of the keys with a prefix: `async with store.mirror("flags/") as flags: flags["dark"]`.
 
         Args:
-            prefix: the beginning of the keys. The mirror's keys lack it.
-            decode: makes a value from its text, for example `str`, `int` or `json.loads`. By default values are bytes.
+            prefix: the beginning of the keys, with its final slash. The mirror's keys lack it.
+            decode: makes a value from its text, such as `str.strip`, `int` or `json.loads`. The default is bytes.
             on_change: a plain or async function. After the content has changed, it gets a dict of the changed keys with
                 their new values, and None for a deleted key. It is not called for the first load. Calls never overlap:
                 changes during a call are merged into the next one. An exception is logged.
@@ -518,15 +520,15 @@ def _key_path(key: str | bytes) -> str:
 def _build_condition_headers(version: int | None) -> dict[str, str]:
     if version is None:
         return {}
-    version = checks.revision("if_version", version)
+    version = checks.version("if_version", version)
     return {"If-None-Match": "*"} if version == 0 and version is not NO_VERSION else {"If-Match": f'"{version}"'}
 
 
-def _build_range_query(prefix: str | bytes, start: str | bytes | None, end: str | bytes | None) -> Query:
+def _build_range_query(prefix: object, start: object, end: object) -> Query:
     return {
-        "prefix": checks.optional(checks.key, "prefix", prefix) or None,
-        "start": checks.optional(checks.key, "start", start),
-        "end": checks.optional(checks.key, "end", end),
+        "prefix": checks.prefix("prefix", prefix) if prefix or type(prefix) is int else None,
+        "start": checks.optional(checks.prefix, "start", start),
+        "end": checks.optional(checks.prefix, "end", end),
     }
 
 

@@ -25,9 +25,7 @@ class Compare:
 
     def __post_init__(self) -> None:
         _check_fields(self, key=checks.key)
-        _check_given_fields(
-            self, version=checks.revision, exists=checks.flag, value=checks.value, lease=checks.lease_id
-        )
+        _check_given_fields(self, version=checks.version, exists=checks.flag, value=checks.value, lease=checks.lease_id)
         if self.version == 0 and self.version is not NO_VERSION and self.exists:
             raise ValueError("version=0 means that the key does not exist, which contradicts exists=True")
 
@@ -56,6 +54,8 @@ class Delete:
     prefix: bool = False
 
     def __post_init__(self) -> None:
+        if not self.key and self.prefix and isinstance(self.prefix, list | tuple | set):  # It would delete all keys.
+            checks.refuse("Delete.prefix", self.prefix, "True or False", "give each prefix as the key of a Delete")
         _check_fields(self, key=checks.key, prefix=checks.flag)
 
 

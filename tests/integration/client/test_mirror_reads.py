@@ -17,9 +17,29 @@ async def test_values_are_decoded_and_a_broken_one_names_its_key(store: Store) -
         assert "broken" in settings
         with pytest.raises(ValueError, match=r"^the value of 'app/broken' can't be decoded: JSONDecodeError$"):
             settings.get("broken")
-        with pytest.raises(TypeError, match="not int"):
-            settings.get(1)
     assert settings["limits"] == {"a": 1}
+
+
+@pytest.mark.parametrize("is_written_later", [False, True])
+async def test_a_prefix_without_its_slash_gets_one_warning(store: Store, caplog, is_written_later) -> None:
+    writes = [Put("flags/dark", "on"), Put("flags//odd", "on"), Put("/top", "on")]
+    if not is_written_later:
+        await store.transaction(then=writes)
+    for prefix, name in {"flags": "/dark", "flags/": "dark", "fla": "gs/dark", "": "/top"}.items():
+        async with store.mirror(prefix) as flags:
+            if is_written_later:
+                await flags.wait((await store.transaction(then=writes)).revision)
+            assert flags.is_on(name)
+    assert caplog.messages == ["names in the mirror of 'flags' begin with a slash; mirror 'flags/'"]
+
+
+async def test_the_line_break_of_a_one_line_text_gets_one_warning(store: Store, caplog) -> None:
+    values = {"host": "db1\r\n", "port": "5432", "motd": "two\nlines\n"}
+    await store.transaction(then=[Put(f"app/{key}", value) for key, value in values.items()])
+    async with store.mirror("app/", decode=str) as exact, store.mirror("app/", decode=str.strip) as stripped:
+        assert dict(exact) == exact.copy() == values
+        assert stripped["host"] == "db1"
+    assert caplog.messages == ["the value of 'app/host' ends with a line break; decode=str.strip removes it"]
 
 
 async def test_a_flag_is_on_off_or_the_default(store: Store, caplog: pytest.LogCaptureFixture) -> None:

@@ -13,7 +13,6 @@ LEASE = Lease("00000000000000ab", 60)
 
 MISTAKES = [
     (lambda s: s.put("k", {"s3cret": 1}), r"value must be str or bytes, not dict; use json\.dumps"),
-    (lambda s: s.put("k", None), "not None; delete the key"),
     (lambda s: s.put("k", True), 'not bool; write a flag as "on"'),
     (lambda s: s.put("k", 5), r"not int; .* str\(value\)"),
     (lambda s: s.put("k", ["s3cret"]), "not list"),
@@ -34,13 +33,13 @@ MISTAKES = [
     (lambda s: s.delete_in_parts(None), 'prefix must be .* "" means all keys'),
     (lambda s: s.delete_in_parts("p", on_progress=True), "on_progress must be a function"),
     (lambda s: s.list(["a", "b"]), "prefix must be"),
-    (lambda s: s.list(start=1), "start must be"),
-    (lambda s: s.list(end=1), "end must be"),
+    (lambda s: s.list(start=1.5), "start must be"),
+    (lambda s: s.list(end=True), "end must be"),
     (lambda s: s.list(limit="5"), "limit must be"),
     (lambda s: s.list(limit=float("inf")), "limit must be"),
     (lambda s: s.transaction(then=Put("k", "v")), "put it in brackets"),
     (lambda s: s.transaction(then=[("k", "s3cret")]), r"then\[0\] must be Put or Delete or Get, not tuple"),
-    (lambda s: s.transaction(then={"k": "v"}), "then must be a list"),
+    (lambda s: s.transaction(then={"k": "v"}), r"then\[0\] must be"),
     (lambda s: s.transaction(if_=[Get("k")]), r"if_\[0\] must be Compare"),
     (lambda s: s.transaction(if_=None), "if_ must be a list"),
     (lambda s: s.transaction(else_=[Compare("k", exists=True)]), r"else_\[0\] must be"),
@@ -49,17 +48,17 @@ MISTAKES = [
     (lambda _: Put("k", "v", lease=LEASE), r"Put\.lease must be"),
     (lambda _: Put("k", "v", ttl_seconds=True), r"Put\.ttl_seconds must be"),
     (lambda _: Delete("", prefix="users/"), r"Delete\.prefix must be True or False"),
+    (lambda _: Delete("", prefix=["users/"]), r"Delete\.prefix must be True or False"),
+    (lambda _: Delete("users", prefix="false"), r"Delete\.prefix must be True or False"),
     (lambda _: Delete(None, prefix=True), r"Delete\.key must be"),
     (lambda _: Get(1), r"Get\.key must be"),
     (lambda _: Compare("k", value=0), r"Compare\.value must be"),
     (lambda _: Compare("k", version=True), r"Compare\.version must be"),
     (lambda _: Compare("k", exists="no"), r"Compare\.exists must be"),
     (lambda _: Compare("k", lease=LEASE), r"Compare\.lease must be"),
-    (lambda s: s.watch(0), "prefix must be"),
+    (lambda s: s.watch(1.5), "prefix must be"),
     (lambda s: s.watch(key=1), "key must be"),
     (lambda s: s.watch(after=1.5), "after must be"),
-    (lambda s: s.watch(previous="no"), "previous must be"),
-    (lambda s: s.watch(progress="no"), "progress must be"),
     (lambda s: s.watch(progress_seconds="5"), "progress_seconds must be"),
     (lambda s: s.mirror(None), "prefix must be"),
     (lambda s: s.mirror(decode="utf-8"), "decode must be a function"),
@@ -78,7 +77,7 @@ MISTAKES = [
     (lambda s: s.lock("l", value=1).__aenter__(), "value must be"),
     (lambda s: s.lock("l", timeout_seconds="1").__aenter__(), "timeout_seconds must be"),
     (lambda s: s.election(None), "name must be"),
-    (lambda s: s.election("e").campaign({}).__aenter__(), "value must be"),
+    (lambda s: s.election("e").campaign({"a": 1}).__aenter__(), "value must be"),
     (lambda _: Store(8080), "urls must be"),
     (lambda _: Store([URL, None]), r"urls\[1\] must be"),
     (lambda _: Store(URL, bearer_token=b"s3cret"), "bearer_token must be"),
@@ -109,7 +108,6 @@ def test_a_plain_with_says_what_to_use(create) -> None:
     "read",
     [
         *(len, bool, list, dict, iter),
-        lambda mirror: mirror["dark"],
         lambda mirror: mirror.get("dark", b"default"),
         lambda mirror: "dark" in mirror,
         lambda mirror: mirror == {},
@@ -120,6 +118,9 @@ def test_a_plain_with_says_what_to_use(create) -> None:
         lambda mirror: mirror.revision,
     ],
 )
-def test_a_mirror_that_is_not_loaded_does_not_look_empty(read) -> None:
-    with pytest.raises(RuntimeError, match="async with"):
-        read(Store(URL).mirror("flags/"))
+def test_a_mirror_that_is_not_loaded_warns_once(read, caplog) -> None:
+    mirror = Store(URL).mirror("flags/")
+    read(mirror)
+    read(mirror)
+    [warning] = caplog.messages
+    assert "'flags/' is not loaded" in warning

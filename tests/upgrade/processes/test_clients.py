@@ -1,14 +1,20 @@
-"""The clients of a release work against today's replica: the examples of its manual print what the manual shows."""
+"""The clients of a release work against today's replica: the examples of its manual print what the manual shows.
+
+Programs for these clients also work with today's client.
+"""
 
 import re
+from pathlib import Path
 
 import pytest
 
 from tests.support.replica import examples
 from tests.support.replica.cli import build_environ
 from tests.support.replica.process import leading
-from tests.upgrade.releases import RELEASE_0_2, RELEASES, each_release_with_revisions
+from tests.upgrade.releases import RELEASE_0_2, RELEASES, each_release_with_revisions, for_each
 from tools.commands import run
+
+RELEASED_CALLS = str(Path(__file__).with_name("released_calls.py"))
 
 CURL_PAGES = ("http-api.md", "transactions.md", "watches.md", "leases.md")
 """The pages with examples of curl in the releases up to 0.2.0. Later releases have only the first."""
@@ -41,6 +47,20 @@ def build_client_environ(release, url):
 @each_release_with_revisions
 def test_the_python_client_of_the_release_works(release, url):
     examples.check_python(read_page(release, "python-client.md"), build_client_environ(release, url))
+
+
+def test_unusual_calls_of_0_2_work_with_todays_client(url):
+    run("python", RELEASED_CALLS, environ=build_environ(SLKV_URL=url))
+
+
+@for_each([RELEASE_0_2], slow=[RELEASE_0_2])
+def test_the_unusual_calls_work_with_the_client_of_the_release(release, url):
+    run("python", RELEASED_CALLS, environ=build_client_environ(release, url))
+
+
+@for_each(RELEASES[1:], slow=RELEASES)
+def test_the_python_examples_of_the_release_work_with_todays_client(release, url):
+    examples.check_python(read_page(release, "python-client.md"), build_environ(SLKV_URL=url))
 
 
 @pytest.mark.timeout(300)
