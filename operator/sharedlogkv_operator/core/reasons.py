@@ -53,6 +53,7 @@ class Reason(Enum):
     WRITES_LOST = "WritesLost"
     TOKEN_UNAVAILABLE = "TokenUnavailable"
     WRITES_THROTTLED = "WritesThrottled"
+    WRITES_UNFENCED = "WritesUnfenced"
     RECORDS_LEFT_OUT = "RecordsLeftOut"
     FORGED_RECORDS = "ForgedRecords"
 

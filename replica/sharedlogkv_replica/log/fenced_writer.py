@@ -84,8 +84,12 @@ class NoFence(LogRefused):
     def __init__(self, behavior: str) -> None:
         super().__init__(
             f"the broker does not fence producers: it {behavior}; a late batch could overwrite acknowledged writes, so "
-            "the store takes no writes; use a Kafka whose producer epochs fence, or the write mode ReadOnly"
+            "no replica may lead, and Leaderless is unsafe; use a Kafka whose producer epochs fence, or ReadOnly"
         )
+
+
+class NoClock(LogRefused):
+    """The broker does not set timestamps, although the user has declared it. The fence depends on them."""
 
 
 @dataclass(frozen=True, slots=True)

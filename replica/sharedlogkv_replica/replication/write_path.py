@@ -166,6 +166,7 @@ class _AppendingPath(WritePath):
         stopped = STOPPED if self._state.are_writes_stopped else ""
         return {
             "WritesRefused": self.barrier_committer.fence_gate.refusal,
+            "WritesUnfenced": self.barrier_committer.fence_gate.warning,
             "WritesStopped": stopped,
             "WritesThrottled": self.committer.queue.throttle_warning,
         }

@@ -38,12 +38,14 @@ class Case:
         modes: the write modes that work.
         cause: the words with which `check-kafka` and a store refuse the other modes.
         options: further options of `check-kafka`.
+        warning: the words with which `check-kafka` names a risk of the modes that work.
     """
 
     service: Service
     modes: tuple[str, ...] = MODES
     cause: str = ""
     options: tuple[str, ...] = ()
+    warning: str = ""
 
 
 SERVICES = (
@@ -58,10 +60,10 @@ SERVICES = (
     Case(services.AIVEN),
     Case(services.AUTOMQ),
     Case(services.OLD_REDPANDA, (), "no topic id"),
-    Case(services.REDPANDA, READ_ONLY, "does not fence producers", (DECLARATION,)),
+    Case(services.REDPANDA, MODES[1:], "does not fence producers", (DECLARATION,)),
     Case(services.WARPSTREAM),
     Case(services.BUFSTREAM),
-    Case(services.TANSU, READ_ONLY, "keeps the writer's timestamps"),
+    Case(services.TANSU, warning="keeps the writer's timestamps"),
 )
 
 HIDING = replace(
@@ -112,6 +114,7 @@ async def try_store(spec: Manifest, cause: str, folder: Path) -> str:
 async def try_stores(spec: Manifest, topics: dict[str, str], cause: str, folder: Path) -> dict[str, str]:
     """Return what a store does in each write mode."""
     specs = {mode: spec | {"writeMode": mode, "topic": spec["topic"] | {"name": topics[mode]}} for mode in MODES}
+    specs["Leader"] |= IMPATIENT if cause else {}
     async with asyncio.TaskGroup() as tasks:
         trials = {mode: tasks.create_task(try_store(specs[mode], cause, folder / mode)) for mode in MODES}
     return {mode: trial.result() for mode, trial in trials.items()}
@@ -130,6 +133,7 @@ def test_a_store_does_what_the_check_has_said(
         print(output)
         assert parse_verdicts(output) == expected
         assert case.cause in output
+        assert case.warning in output
         spec = parse_spec(output)
         assert (spec and spec.get("writeMode", "Leader")) == next(iter(case.modes), None)
 
@@ -138,7 +142,7 @@ def test_a_store_does_what_the_check_has_said(
             topics["ReadOnly"], config={"cleanup.policy": "compact"}, replication_factor=3
         )
         kafka_cluster.produce(topics["ReadOnly"], [Entry(b"key", b"value")])
-        spec = (spec or {"kafka": {"bootstrapServers": servers}, "topic": {}}) | (IMPATIENT if case.cause else {})
+        spec = spec or {"kafka": {"bootstrapServers": servers}, "topic": {}}
         assert asyncio.run(try_stores(spec, topics, case.cause, tmp_path)) == expected
     for topic in topics.values():
         kafka_cluster.delete_topic(topic)
@@ -146,8 +150,8 @@ def test_a_store_does_what_the_check_has_said(
 
 def test_the_manual_has_the_write_modes_of_each_service() -> None:
     page = (REPOSITORY / "docs/kafka.md").read_text()
-    cells = re.findall(r"^\| (.+?) \| (all|none|`ReadOnly`)[,\w ]*\|", page, re.MULTILINE)
+    cells = re.findall(r"^\| (.+?) \| (all|none|`ReadOnly`|no `Leader`)[,\w ]*\|", page, re.MULTILINE)
     rows = {name: modes for names, modes in cells for name in names.split(", ")}
-    words = {MODES: "all", READ_ONLY: "`ReadOnly`", (): "none"}
+    words = {MODES: "all", MODES[1:]: "no `Leader`", READ_ONLY: "`ReadOnly`", (): "none"}
     expected = {case.service.name: words[case.modes] for case in SERVICES}
     assert {name: rows.get(name) for name in expected} == expected

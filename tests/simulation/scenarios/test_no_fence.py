@@ -1,4 +1,4 @@
-"""A store on a broker whose epochs do not fence takes no write, says why, and serves reads."""
+"""On a broker whose epochs do not fence, no replica leads, and a `Leaderless` store writes with a warning."""
 
 import asyncio
 
@@ -35,6 +35,12 @@ async def assert_only_reads_work_until_the_broker_fences(store):
         assert (await replica.ask("PUT", "/v1/kv/key", body=b"new")).status == 204
 
 
+async def assert_writes_with_a_warning(replica):
+    assert (await replica.ask("PUT", "/v1/kv/key", body=b"new")).status == 204
+    [warning] = (await replica.status())["warnings"]
+    assert (warning["reason"], REASON in warning["message"]) == ("WritesUnfenced", True)
+
+
 @scenario(replicas=0, seeds=[1])
 async def test_no_replica_leads(store):
     await start_without_fence(store, replicas=5)
@@ -46,12 +52,10 @@ async def test_no_replica_leads(store):
 
 
 @scenario(replicas=0, write_mode="Leaderless", seeds=[1])
-async def test_no_replica_writes_without_a_leader(store):
+async def test_replicas_without_a_leader_write_and_warn(store):
     await start_without_fence(store, replicas=2)
     for replica in store.replicas:
-        [warning] = (await replica.status())["warnings"]
-        assert (warning["reason"], REASON in warning["message"]) == ("WritesRefused", True)
-    await assert_only_reads_work_until_the_broker_fences(store)
+        await assert_writes_with_a_warning(replica)
 
 
 @scenario(replicas=0, write_mode="Leaderless", seeds=[1])
@@ -72,7 +76,7 @@ async def test_a_store_without_a_name_tests_the_fence_only_when_it_is_asked_to_w
     await start_without_fence(store, replicas=1)
     [replica] = store.replicas
     assert await replica.metric("slkv_replica_log_fence_tests_total") == 0
-    await assert_only_reads_work_until_the_broker_fences(store)
+    await assert_writes_with_a_warning(replica)
 
 
 @scenario(replicas=0, write_mode="Leaderless", seeds=[1])
@@ -86,5 +90,4 @@ async def test_a_start_on_a_log_with_an_owner_leaves_the_test_to_the_first_write
     await asyncio.sleep(30)
     assert await replica.metric("slkv_replica_log_fence_tests_total") == 0
     store.broker.fault = Fault.UNFENCED
-    reply = await replica.ask("PUT", "/v1/kv/key", body=b"new")
-    assert (reply.status, REASON in reply.json["detail"]) == (503, True)
+    await assert_writes_with_a_warning(replica)

@@ -117,7 +117,7 @@ async def test_the_last_failed_claim_is_shown_while_there_is_no_leader():
     assert "COORDINATOR_NOT_AVAILABLE" in world.condition("LeaderElected").message
 
 
-@pytest.mark.parametrize("reason", ["WritesThrottled", "RecordsLeftOut"])
+@pytest.mark.parametrize("reason", ["WritesThrottled", "WritesUnfenced", "RecordsLeftOut"])
 async def test_a_replica_s_warning_leaves_the_store_ready(reason):
     world = await settled()
     document = {"ready": True, "reason": "Serving", "message": "", "log": {"lagSeconds": 0}}

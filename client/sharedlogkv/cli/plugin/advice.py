@@ -170,6 +170,7 @@ _KAFKA: Final = {
         ("LeadershipRefused", "WritesRefused"),
         Step("Grant the ACL in the message. If the broker [does not fence](kafka.md), only `ReadOnly` is safe."),
     ),
+    "WritesUnfenced": Step("A late write can replace a newer one. Move to a Kafka that [fences](kafka.md)."),
     "WritesFailing": Step(
         "Solve the problem in the message. Usually the partition has fewer in-sync brokers than "
         "`min.insync.replicas`. The reason ends within a minute of the last failed write.",

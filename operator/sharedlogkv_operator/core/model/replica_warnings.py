@@ -17,6 +17,7 @@ LOG_WARNINGS: Final = (
     Reason.WRITES_THROTTLED,
     Reason.FORGED_RECORDS,
     Reason.RECORDS_LEFT_OUT,
+    Reason.WRITES_UNFENCED,
 )
 """Problems of the log, the gravest first."""
 

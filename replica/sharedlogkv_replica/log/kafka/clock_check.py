@@ -5,8 +5,7 @@ Of the needed settings, only this one can be tested at once. If the records keep
 | `LogAppendTime` is | result |
 |---|---|
 | declared | No writes, because the declaration is wrong. |
-| reported by a broker that reports no defaults | No writes. It only repeats what it was sent, as Tansu does. |
-| reported by another broker, such as kfake | A warning. The fence holds unless a writer's clock is far behind. |
+| reported, as by kfake or Tansu | A warning. The fence holds unless a writer's clock is far behind. |
 
 The answer to a batch has the broker's time, or -1 (the Kafka protocol guide, "Produce API"). So the test costs nothing
 on Apache Kafka. After -1, the record is read back, because a broker might stamp it without telling.
@@ -19,27 +18,16 @@ from typing import Final
 
 from sharedlogkv.kafka.topic_settings import SETTINGS, TIMESTAMP_TYPE, KnownConfig
 from sharedlogkv_replica.core.records import Position
-from sharedlogkv_replica.errors import LogRefused, LogTruncated, LogUnavailable
-from sharedlogkv_replica.log.fenced_writer import NoFence
+from sharedlogkv_replica.errors import LogTruncated, LogUnavailable
+from sharedlogkv_replica.log.fenced_writer import NoClock
 from sharedlogkv_replica.log.kafka.topic_settings import promises_clock
 
 logger = logging.getLogger(__name__)
 
 _USUAL_DEFAULTS: Final = frozenset({"compression.type", "retention.bytes", "retention.ms"})
-"""Settings that a store does not send."""
+"""Settings that a store does not send. A broker that reports none only repeats what it was sent."""
 
 _FINDING: Final = f"keeps the writer's timestamps, although {TIMESTAMP_TYPE} is {{}} as LogAppendTime"
-
-
-class NoClock(NoFence):
-    """The broker does not keep its promise to set timestamps. The fence depends on them."""
-
-    def __init__(self, finding: str) -> None:
-        LogRefused.__init__(
-            self,
-            f"the broker {finding}; the store takes no writes, because its guarantees depend on the topic's settings; "
-            "use a Kafka that applies them, or the write mode ReadOnly",
-        )
 
 
 class ClockCheck:
@@ -85,9 +73,12 @@ class ClockCheck:
             raise LogUnavailable(f"the record at offset {position} could not be read back for its timestamp") from error
         if not is_stamped:
             if TIMESTAMP_TYPE in known.declared:
-                raise NoClock(_FINDING.format("declared"))
-            if not known.values.keys() >= _USUAL_DEFAULTS:
-                raise NoClock(f"{_FINDING.format('reported')}, and seems to repeat all settings without applying them")
+                raise NoClock(
+                    f"the broker {_FINDING.format('declared')}; the store takes no writes, because its guarantees "
+                    "depend on the topic's settings; use a Kafka that applies them, or the write mode ReadOnly"
+                )
             self.warning = f"the broker {_FINDING.format('reported')}, so {SETTINGS[TIMESTAMP_TYPE].risk}"
+            if not known.values.keys() >= _USUAL_DEFAULTS:
+                self.warning += "; it seems to repeat all settings without applying them, so only ReadOnly is safe"
             logger.warning("the broker does not set the timestamps of records", extra={"detail": self.warning})
         self._has_passed = True

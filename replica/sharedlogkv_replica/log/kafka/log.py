@@ -246,6 +246,8 @@ class KafkaLog(SharedLog):
     def _log_notes(self, known: KnownConfig) -> None:
         """Say once which settings the broker hides, and what the replica does about it."""
         notes = known.list_costs(writes=self._writes, chosen=SETTINGS)
+        for each in known.list_unknown(writes=self._writes):
+            notes.append(f"{each.name} is neither reported nor declared: with an unsafe value, {each.risk}")
         if declared := known.describe_declared(writes=self._writes):
             notes.append(f"the guarantees rest on the declaration of {declared}")
         if notes and notes != self._notes:

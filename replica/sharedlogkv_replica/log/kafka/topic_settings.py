@@ -18,6 +18,7 @@ from sharedlogkv.kafka.topic_settings import (
     MIN_ISR,
     SETTINGS,
     TIMESTAMP_TYPE,
+    UNCLEAN_ELECTION,
     KnownConfig,
     format_settings,
     parse_number,
@@ -84,8 +85,9 @@ def promises_clock(known: KnownConfig) -> bool:
 
 
 def check_known(topic: str, known: KnownConfig, *, writes: bool) -> None:
-    """Raise `LogRefused` unless each needed setting is reported, or declared with a safe value."""
-    if unknown := known.propose_declarations(writes=writes, wanted={MIN_ISR: SETTINGS[MIN_ISR].value}):
+    """Raise `LogRefused` for an unsafe declaration, or if a needed setting that a replica works with is unknown."""
+    unknown = known.propose_declarations(writes=writes, wanted={MIN_ISR: SETTINGS[MIN_ISR].value})
+    if unknown.keys() - {MIN_ISR, UNCLEAN_ELECTION}:  # A replica also accepts any reported value of these two.
         option = format_settings({**known.declared, **unknown}, separator=",")
         raise LogRefused(
             f"the broker does not report {', '.join(unknown)} of the topic {topic}, on which the store's guarantees "

@@ -25,7 +25,7 @@ from sharedlogkv_replica.core.records import Entry, Offset
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.errors import Fenced, NoLeader, OutcomeUnknown, ReplicaError
 from sharedlogkv_replica.log.base import SharedLog
-from sharedlogkv_replica.log.fenced_writer import PREPARED_SECONDS, AcknowledgedClaim, NoFence
+from sharedlogkv_replica.log.fenced_writer import PREPARED_SECONDS, AcknowledgedClaim, NoClock, NoFence
 from sharedlogkv_replica.replication.commit.committer import (
     APPEND_ERRORS,
     APPEND_TIMEOUT_SECONDS,
@@ -249,7 +249,7 @@ class LeaderCommitter(Committer):
                 build, open_producer_ids=open_producer_ids, timeout_seconds=APPEND_TIMEOUT_SECONDS
             )
         except APPEND_ERRORS as error:
-            self._has_seen_no_fence |= isinstance(error, NoFence)
+            self._has_seen_no_fence |= isinstance(error, (NoFence, NoClock))
             self._election.on_claim_failed(error)
         else:
             self._in_flight.failure = None

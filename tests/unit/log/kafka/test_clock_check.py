@@ -6,7 +6,7 @@ import pytest
 
 from sharedlogkv.kafka.topic_settings import TIMESTAMP_TYPE, KnownConfig, merge_declared
 from sharedlogkv_replica.errors import LogUnavailable
-from sharedlogkv_replica.log.fenced_writer import NoFence
+from sharedlogkv_replica.log.fenced_writer import NoClock
 from sharedlogkv_replica.log.kafka.clock_check import ClockCheck
 from tests.support.virtual_time import run
 
@@ -45,11 +45,10 @@ def test_a_broker_that_stamps_without_telling_passes_after_one_read() -> None:
     assert check_twice(merge_declared({}, PROMISE), is_stamped=True) == ("", [7])
 
 
-def test_a_wrong_declaration_and_an_echo_are_refused() -> None:
-    with pytest.raises(NoFence, match="is declared as LogAppendTime"):
+def test_a_wrong_declaration_is_refused_and_an_echo_gets_a_warning() -> None:
+    with pytest.raises(NoClock, match="is declared as LogAppendTime"):
         check_twice(merge_declared(DEFAULTS, PROMISE))
-    with pytest.raises(NoFence, match="repeat all settings"):
-        check_twice(merge_declared({**PROMISE, "retention.ms": "1"}, {}))
+    assert "repeat all settings" in check_twice(merge_declared({**PROMISE, "retention.ms": "1"}, {}))[0]
 
 
 def test_a_broker_that_knows_its_defaults_gets_a_warning() -> None:

@@ -74,7 +74,7 @@ async def test_a_broker_without_topic_ids_is_refused(topic: SimpleNamespace, log
     ("name", "value"),
     [
         *itertools.product(CONFIG, ["-1", "1.5", "ten", "\u00b2"]),
-        *itertools.product(sorted({*CONFIG, *COPIES} - {"max.message.bytes"}), ["missing", None, ""]),
+        *itertools.product(sorted({*CONFIG} - {"max.message.bytes"}), ["missing", None, ""]),
     ],
 )
 async def test_a_setting_that_is_missing_or_unreadable_is_refused_by_name(
@@ -104,6 +104,13 @@ async def test_a_reader_assumes_the_worst_of_hidden_settings(topic: SimpleNamesp
     found = await open_topic(writes=False)
     assert (found.compaction_lag_seconds, found.tombstone_seconds, found.has_clock) == (0, 0, False)
     assert "delete.retention.ms is not reported, so replicas work with 0" in caplog.records[0].detail
+
+
+@pytest.mark.parametrize("name", COPIES)
+async def test_a_writer_warns_of_a_hidden_setting_that_only_brokers_use(topic: SimpleNamespace, name, caplog) -> None:
+    del topic.config[name]
+    await open_topic()
+    assert f"{name} is neither reported nor declared" in caplog.records[0].detail
 
 
 async def test_a_hidden_size_limit_is_the_declared_one_or_else_the_default(topic: SimpleNamespace) -> None:
