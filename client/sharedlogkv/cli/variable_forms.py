@@ -3,7 +3,7 @@
 import re
 from typing import Final
 
-_ONE_LINE: Final = re.compile(rb"([^\r\n]*)\r?\n")
+_ONE_LINE: Final = re.compile(rb"(?:\xef\xbb\xbf)?([^\r\n]*)(?:\r?\n)?")
 
 
 def to_variable_name(name: bytes, *, keeps_case: bool = False) -> str | None:
@@ -14,5 +14,5 @@ def to_variable_name(name: bytes, *, keeps_case: bool = False) -> str | None:
 
 
 def to_variable_value(value: bytes) -> bytes:
-    """Return a value without the line break that an editor or `echo` adds to a single line, as `$(cat FILE)` does."""
+    """Return a value without the byte order mark and the line break that editors add to a single line."""
     return line[1] if (line := _ONE_LINE.fullmatch(value)) else value

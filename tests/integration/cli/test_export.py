@@ -4,9 +4,11 @@ import asyncio
 import contextlib
 import errno
 import fcntl
+import gzip
 import json
 import os
 import stat
+from pathlib import Path
 from typing import NamedTuple
 
 import pytest
@@ -16,9 +18,13 @@ from sharedlogkv.cli.errors import ExitStatus, Signalled
 from sharedlogkv.cli.transfer import export_command
 from sharedlogkv.cli.transfer.folders.writer import FolderWriter
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
+from tests.support.file_access import read_access, share
 from tests.support.mock_s3 import BUCKET, mock_s3
 from tests.support.replica.http import serving_in_a_thread
 from tests.support.transfer import build_odd_items, put_items, read_names, read_tree, write_tree
+
+SAMPLES = Path(__file__).parents[1] / "backup"
+PLAIN, ENCRYPTED = ((SAMPLES / name).read_bytes() for name in ("version-1.slkv.gz", "version-3.slkv.age"))
 
 
 class Result(NamedTuple):
@@ -109,6 +115,48 @@ def test_the_log_of_a_store_in_the_folder_is_neither_replaced_nor_pruned(export,
     assert f"{name} is the log of a store" in result.notes
 
 
+def test_pruning_keeps_backups_of_every_form_and_says_so(export, tmp_path):
+    backups = {
+        "renamed": PLAIN,
+        "old/deep/secret": ENCRYPTED,
+        "db/unpacked": gzip.decompress(PLAIN),
+        "cut": PLAIN[:300],
+    }
+    backups |= {"latest": "renamed", ".running.abcd1234.partial": b"", "night.slkv.gz.gpg": b"?"}
+    others = {"old/log.gz": gzip.compress(b"log"), "job.json": b'{"name":"sharedlogkv-backup"}'}
+    result = export(write_tree(tmp_path, backups | others), "--prune", "--yes")
+    assert (result.status, read_tree(tmp_path)) == (0, backups | {"a": b"1", "db/host": b"h"})
+    assert "keeps 7 backups" in result.notes
+
+
+@pytest.mark.parametrize("content", [PLAIN, ENCRYPTED], ids=["plain", "encrypted"])
+@pytest.mark.parametrize("name", ["a", "db", "a/inner/night"])
+def test_no_file_takes_the_place_of_a_backup(export, tmp_path, name, content):
+    write_tree(tmp_path, {name: content})
+    for result in (export(tmp_path, "--prune", "--yes"), export(tmp_path / name, "--format=json", "--yes")):
+        assert (result.status, "is a backup" in result.notes) == (ExitStatus.CONDITION_FAILED, True)
+    assert read_tree(tmp_path) == {name: content}
+
+
+@pytest.mark.parametrize(
+    "command",
+    ["export . --prefix=app -y", "export a --prefix=app --format=json -y", "backup a", "backup b --result-file=a"],
+)
+def test_each_command_keeps_the_readers_of_a_file(slkv, tmp_path, monkeypatch, command):
+    monkeypatch.chdir(write_tree(tmp_path, {"a": b"old"}))
+    access = share(tmp_path / "a")
+    assert slkv(*command.split()).status == 0
+    assert (tmp_path / "a").read_bytes() != b"old"
+    assert {read_access(path) for path in tmp_path.glob("a*")} == {access}
+
+
+def test_an_unfinished_checkout_changes_no_good_value_and_fails(slkv, url, tmp_path):
+    slkv("put", "locked/secret", "good")
+    write_tree(tmp_path, {"secret": b"\0GITCRYPT\0...", "other": b"1"})
+    assert slkv("import", tmp_path, "--prefix=locked", "--prune", "--yes").status == ExitStatus.CONDITION_FAILED
+    assert asyncio.run(read_names(url, b"locked/")) == {b"secret": b"good", b"other": b"1"}
+
+
 def test_links_in_the_target_are_replaced_and_never_followed(export, tmp_path):
     outside = {"file": b"mine", "folder/host": b"mine", "folder/files/x": b"mine"}
     write_tree(tmp_path / "outside", outside)
@@ -147,7 +195,7 @@ def test_an_export_that_is_interrupted_early_leaves_nothing(export, tmp_path, mo
 
 def test_a_half_written_folder_is_refused_as_a_source_until_an_export_ends(slkv, export, tmp_path, monkeypatch):
     def fail_at_db(source, name, **options):
-        if name == b"db":
+        if name == Path("db"):
             raise OSError(errno.ENOSPC, "No space left on device")
         rename(source, name, **options)
 
@@ -181,6 +229,18 @@ def test_a_file_is_private_and_is_replaced_only_on_request(export, tmp_path):
     assert "is the log of a store" in export(path, "--yes").notes
 
 
+def test_an_env_export_has_the_variables_of_run_unless_two_keys_disagree(slkv, url):
+    asyncio.run(put_items(url, b"env/", {b"db/host": b"\xef\xbb\xbfdb1\r\n", b"PEM": b"a\nb\n", b"a.b": b"1"}))
+    result = slkv("export", "-", "--format", "env", "--prefix", "env")
+    assert result.output == "DB_HOST=db1\nPEM='a\nb\n'\na.b=1\n"
+    assert "'env/db/host': the final line break" in result.notes
+    assert "'env/a.b': a shell misreads" in result.notes
+    asyncio.run(put_items(url, b"env/", {b"DB_HOST": b"db2", b"raw": b"\xff", b"~/\xff": b""}))
+    result = slkv("export", "-", "--format", "env", "--prefix", "env")
+    assert (result.status, result.output) == (ExitStatus.FAILED, "")
+    assert "'env/db/host': 'env/DB_HOST' gives DB_HOST another value (nor 2 other keys)" in result.notes
+
+
 def test_each_format_goes_to_the_output(slkv, export):
     assert json.loads(export("-").output) == {"a": "1", "db/host": "h"}
     assert json.loads(export("-", "--format", "consul").output)[0] == {"key": "app/a", "flags": 0, "value": "MQ=="}
@@ -190,7 +250,6 @@ def test_each_format_goes_to_the_output(slkv, export):
 @pytest.mark.parametrize(
     ("target", "words", "status", "message"),
     [
-        (".env", [], ExitStatus.FAILED, "can't hold the key 'app/db/host'"),
         ("out", ["--prefix", "ap", "--prune", "--yes"], ExitStatus.NOT_FOUND, "no key begins with 'ap/'"),
         ("app.yaml", [], ExitStatus.USAGE, "name a .json or .env file"),
         ("app.json", ["--prune"], ExitStatus.USAGE, "--prune is for a folder"),

@@ -7,13 +7,17 @@ import random
 import re
 import subprocess
 
+import dotenv
 import pytest
 
 from sharedlogkv.cli.backup.file_format import BackupWriter
 from sharedlogkv.cli.backup.header import AccountSummary, Header
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.scope import Scope
+from sharedlogkv.cli.transfer.collector import Remarks
 from sharedlogkv.cli.transfer.formats import consul, env, json_object, text
 from sharedlogkv.cli.transfer.source import open_source
+from sharedlogkv.cli.transfer.spool import open_spool
 from sharedlogkv_replica.core.keys import is_user_key
 from tests.support.saved_forms import SAVED_FORMS
 from tests.support.transfer import build_odd_items, parse_source, read_source
@@ -202,9 +206,8 @@ def test_lines_are_counted_across_chunks(save):
     ("name", "content", "advice"),
     [
         ("snap.db", bytes(16) + b"\xed\xda\x0c\xed" + bytes(99), "etcdutl snapshot restore.*slkv import-etcd"),
-        ("app.yaml", "a: 1", "slkv put KEY < FILE.*yq -o json"),
-        (".env.yml", "a: 1", "yq -o json"),
-        ("app.properties", "a=1", "slkv put KEY < FILE"),
+        ("app.ini", "a=1", "name it with --format.*slkv put KEY < FILE"),
+        ("download", "404: Not Found", "name it with --format"),
         ("notes", "some words", "name it with --format"),
         ("notes", "\n", "it is empty"),
         ("conf.zip", b"PK\x03\x04", "unpack it"),
@@ -320,7 +323,7 @@ def test_json_and_consul_exports_come_back_and_are_json_for_other_programs(save)
     content = b"".join(json_object.write(items.items()))
     assert len(json.loads(content)) == len(items)
     assert read_source(save(content), prefix=b"p/") == {b"p/" + name: value for name, value in items.items()}
-    items = {b"p/" + key + b"x": value for key, value in items.items() if not consul.find_obstacle(key, value)}
+    items = {b"p/" + key + b"x": value for key, value in items.items() if not consul.find_obstacle(key)}
     assert read_source(save(b"".join(consul.write(items.items()))), prefix=b"p/") == items
 
 
@@ -333,3 +336,61 @@ def test_an_env_export_comes_back_and_a_shell_reads_the_same(save):
     script = f". {path}; printf '%s\\0' " + " ".join(f'"${name.decode()}"' for name in items)
     output = subprocess.run(["sh", "-c", script], capture_output=True, check=True, timeout=60).stdout
     assert output.split(b"\0")[:-1] == list(items.values())
+
+
+def test_python_dotenv_reads_an_exported_value_or_a_note_names_its_key(save, capfd):
+    choose, pieces = random.Random(2), [*"'\"\\$`#= \n\rn5", "${HOME}"]
+    for number in range(300):
+        value, remarks = "".join(choose.choices(pieces, k=number % 6)).rstrip("\n"), Remarks()
+        with open_spool() as variables:
+            assert env.add_variable(variables, b"A", value.encode(), "'app/A'", remarks) is None
+            path = save(b"".join(env.write(variables.read_items())))
+        remarks.show_remarks()
+        is_misread = dotenv.dotenv_values(path) != {"A": value}
+        assert ("'app/A': python-dotenv misreads" in capfd.readouterr().err) == is_misread, value
+
+
+@pytest.mark.parametrize(
+    ("written", "value"),
+    [
+        (r"'it\'s'", "it's"),
+        (r"'say \'hi\'' # note", "say 'hi'"),
+        ("'it\\'s\nlong \\\\'", "it's\nlong \\"),
+        (r"'it'\''s'", "it's"),
+        ("'it'\"'\"'s'", "it's"),
+        (r"'C:\\dir\'", "C:\\\\dir\\"),
+        ('`it\'s "a" # b\nc`', 'it\'s "a" # b\nc'),
+        ("`pwd`/bin", "`pwd`/bin"),
+    ],
+)
+def test_the_quotes_of_each_dialect_are_read(save, written, value):
+    assert read_source(save(f"A={written}\nB='2'\n")) == {b"A": value.encode(), b"B": b"2"}
+
+
+@pytest.mark.parametrize("line", [r"db.url=jdbc\:h2", "ui.color = #f00", "COLOR = #f00", r"A=\u00e9", 'a.b="x"'])
+def test_a_note_names_a_line_of_a_nameless_file_that_java_would_read_differently(save, capfd, line):
+    content = f'plain.name = 1\n{line}\nQUOTED="x" # note\n'
+    as_env = read_source(save(content, ".env"))
+    assert not capfd.readouterr().err
+    assert read_source(save(content)) == as_env
+    (note,) = capfd.readouterr().err.splitlines()
+    assert "line 2: read as .env; if it is not, add --format properties" in note
+
+
+@pytest.mark.parametrize(
+    ("prefix", "words", "key"),
+    [
+        (b"app/a", [], b"app/a"),
+        (b"copy", ["--from-prefix", "app/a"], b"copy"),
+        (b"copy/", ["--from-prefix", "app/a"], b"copy/a"),
+    ],
+)
+def test_one_key_of_a_backup_can_be_named(save, prefix, words, key):
+    with open_source(parse_source(save(BACKUP), *words), prefix) as source:
+        assert (list(source.read_items()), source.scope) == ([(key, b"1")], Scope(key, is_prefix=False))
+
+
+def test_the_keys_below_a_name_win_over_its_own_key_with_a_note(save, capfd):
+    path = save(build_backup(1, [{"key": "a", "value": "1"}, {"key": "a/b", "value": "2"}]))
+    assert read_source(path, prefix=b"a") == {b"a/b": b"2"}
+    assert "'a': left out, because the prefix means the keys below it" in capfd.readouterr().err

@@ -7,6 +7,7 @@ from typing import Final
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.excerpts import format_visibly
+from sharedlogkv.cli.scope import Scope, as_folder
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import format_count, shorten
 from sharedlogkv.cli.transfer.spool import Spool
@@ -39,66 +40,12 @@ def check_size(value_bytes: int, origin: str) -> None:
         raise BadSource(origin, f"the value is too large: no store accepts more than {VALUE_LIMIT_BYTES >> 20} MiB")
 
 
-class Collector:
-    """Takes the names that begin with `from_prefix`, and replaces it with `prefix`.
+class Remarks:
+    """Notes about single keys, of which a file may cause thousands."""
 
-    Args:
-        prefix: the beginning of each key.
-        from_prefix: None if the user has named none. A reader of whole keys then sets it.
-        keys: gets the keys.
-        left_out: gets the keys that the source has, but does not give.
-        advance: is told of each key.
-    """
-
-    def __init__(
-        self, prefix: bytes, from_prefix: bytes | None, keys: Spool, left_out: Spool, advance: Callable[[], None]
-    ) -> None:
-        self.prefix = prefix
-        self.from_prefix = from_prefix
-        self._keys = keys
-        self._left_out = left_out
-        self._advance = advance
+    def __init__(self) -> None:
         self._remarks = collections.defaultdict[str, list[str]](list)
         self._remark_counts = collections.Counter[str]()
-
-    def add(self, name: bytes, value: bytes, origin: str) -> bool:
-        """Keep a value, and return True, if the name is one to take.
-
-        Raises:
-            BadSource: every store would refuse the key, or the name has another value already.
-        """
-        self._advance()
-        if (key := self._find_key(name)) is None:
-            return False
-        if not key:
-            raise BadSource(origin, "the key is empty; give it a name, or import below a prefix")
-        if len(key) > KEY_LIMIT_BYTES:
-            raise BadSource(origin, f"the key {quote(key)} has {len(key):,} bytes; shorten it to {KEY_LIMIT_BYTES:,}")
-        if _RESERVED.fullmatch(key):
-            raise BadSource(origin, f"the key {quote(key)} is reserved for the store's own records; rename it")
-        check_size(len(value), origin)
-        if not self._keys.add(key, value, origin):
-            first_value, first_origin = self._keys.get(key)
-            if value != first_value:
-                raise BadSource(origin, f"{quote(name)} has another value in {first_origin}; remove one of the two")
-        return True
-
-    def _find_key(self, name: bytes) -> bytes | None:
-        from_prefix = self.from_prefix or b""
-        return self.prefix + name[len(from_prefix) :] if name.startswith(from_prefix) else None
-
-    def leave_out(self, name: bytes, origin: str, reason: str, *, with_children: bool = False) -> None:
-        """Tell the user that a name is not imported, and keep `--prune` from deleting its key.
-
-        With `with_children`, that also holds for the names below `NAME/`.
-        """
-        key, folder = self._find_key(name), self._find_key(name + b"/") if with_children else None
-        if key is not None:
-            self._left_out.add(key)
-        if folder is not None:
-            self._left_out.add(folder, b"children")
-        if key is not None or folder is not None:
-            self.remark(origin, f"left out, because {reason}")
 
     def remark(self, origin: str, text: str) -> None:
         """Keep a note for the user. `text` must be constant, because only its first origins are shown."""
@@ -113,3 +60,94 @@ class Collector:
                 streams.note(f"{origin}: {text}")
             if others := self._remark_counts[text] - len(origins):
                 streams.note(f"and {format_count(others, 'other')}: {text}")
+
+
+class Collector(Remarks):
+    """Takes the names that begin with `from_prefix`, and replaces it with `prefix`.
+
+    Args:
+        prefix: the beginning of each key, as the user typed it.
+        from_prefix: None if the user has named none. A reader of whole keys then sets it.
+        keys: gets the keys.
+        left_out: gets the keys that the source has, but does not give.
+        advance: is told of each key.
+
+    Attributes:
+        is_secret: a reader sets it if no value may be shown.
+    """
+
+    def __init__(
+        self, prefix: bytes, from_prefix: bytes | None, keys: Spool, left_out: Spool, advance: Callable[[], None]
+    ) -> None:
+        super().__init__()
+        self.prefix = as_folder(prefix)
+        self.from_prefix = None if from_prefix is None else as_folder(from_prefix)
+        self.is_secret = False
+        self.faults = 0
+        self._keys = keys
+        self._left_out = left_out
+        self._advance = advance
+        self._typed_prefix = prefix
+        self._whole_name = from_prefix or b""
+        self._named: tuple[bytes, str] | None = None  # the value and the origin of `_whole_name`
+
+    def keep_names(self) -> None:
+        """Take the names that have the prefix already, as if the user had also given it as `from_prefix`."""
+        self.from_prefix, self._whole_name = self.prefix, self._typed_prefix
+
+    def add(self, name: bytes, value: bytes, origin: str) -> bool:
+        """Keep a value, and return True, if the name is one to take.
+
+        Raises:
+            BadSource: every store would refuse the key, or the name has another value already.
+        """
+        self._advance()
+        if (key := self._find_key(name)) is not None:
+            self._keep(key, name, value, origin)
+        elif name and name == self._whole_name:
+            self._named = value, origin
+        return key is not None
+
+    def _keep(self, key: bytes, name: bytes, value: bytes, origin: str) -> None:
+        if not key:
+            raise BadSource(origin, "the key is empty; give it a name, or import below a prefix")
+        if len(key) > KEY_LIMIT_BYTES:
+            raise BadSource(origin, f"the key {quote(key)} has {len(key):,} bytes; shorten it to {KEY_LIMIT_BYTES:,}")
+        if _RESERVED.fullmatch(key):
+            raise BadSource(origin, f"the key {quote(key)} is reserved for the store's own records; rename it")
+        check_size(len(value), origin)
+        if not self._keys.add(key, value, origin):
+            first_value, first_origin = self._keys.get(key)
+            if value != first_value:
+                raise BadSource(origin, f"{quote(name)} has another value in {first_origin}; remove one of the two")
+
+    def _find_key(self, name: bytes) -> bytes | None:
+        from_prefix = self.from_prefix or b""
+        return self.prefix + name[len(from_prefix) :] if name.startswith(from_prefix) else None
+
+    def leave_out(
+        self, name: bytes, origin: str, reason: str, *, with_children: bool = False, is_fault: bool = False
+    ) -> None:
+        """Tell the user that a name is not imported, and keep `--prune` from deleting its key.
+
+        With `with_children`, that also holds for the names below `NAME/`. A fault lets the import end with status 4.
+        """
+        key, folder = self._find_key(name), self._find_key(name + b"/") if with_children else None
+        if key is not None:
+            self._left_out.add(key)
+        if folder is not None:
+            self._left_out.add(folder, b"children")
+        if key is not None or folder is not None or name == self._whole_name:
+            self.faults += is_fault
+            self.remark(origin, f"left out, because {reason}")
+
+    def finish(self) -> Scope:
+        """Return the scope of the keys. It is one key if `from_prefix` is a whole name, with no names below it."""
+        if self._named is not None and not self._keys and not self._left_out:
+            is_folder = self._typed_prefix == self.prefix
+            key = self.prefix + self._whole_name.rpartition(b"/")[2] if is_folder else self._typed_prefix
+            self._keep(key, self._whole_name, *self._named)
+            return Scope(key, is_prefix=False)
+        if self._named is not None:
+            self.remark(quote(self._whole_name), "left out, because the prefix means the keys below it")
+        return Scope(self.prefix, is_prefix=True)

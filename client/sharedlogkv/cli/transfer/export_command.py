@@ -1,9 +1,7 @@
 """The command `export`. It reads all keys of one revision and checks them, and only then writes to its target."""
 
-import contextlib
 import os
 import re
-import stat
 from collections.abc import Callable, Iterable, Iterator
 from datetime import UTC, datetime
 from pathlib import Path
@@ -11,10 +9,12 @@ from typing import Final, NamedTuple
 
 from sharedlogkv.cli import results
 from sharedlogkv.cli.backup.locations import Location
-from sharedlogkv.cli.backup.partial_files import replace_file
 from sharedlogkv.cli.backup.storage import LocalStorage
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.excerpts import format_visibly
+from sharedlogkv.cli.files.errors import explain_errors
+from sharedlogkv.cli.files.replacement import replace_file
+from sharedlogkv.cli.files.store_data import protect_data
 from sharedlogkv.cli.options.export import ExportArguments
 from sharedlogkv.cli.past.reading import open_past
 from sharedlogkv.cli.plans.question import require_consent
@@ -23,7 +23,7 @@ from sharedlogkv.cli.scope import Scope, as_folder
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.progress_bar import count_progress
 from sharedlogkv.cli.terminal.text import escape_text, format_count
-from sharedlogkv.cli.transfer.collector import quote
+from sharedlogkv.cli.transfer.collector import Remarks, quote
 from sharedlogkv.cli.transfer.folders.target import open_folder_target
 from sharedlogkv.cli.transfer.formats import consul, env, json_object
 from sharedlogkv.cli.transfer.recognition import recognise_target
@@ -34,10 +34,8 @@ from sharedlogkv.client.past.states import State
 from sharedlogkv.inputs.typed import parse_path
 
 _WRITERS: Final = {"json": json_object.write, "env": env.write, "consul": consul.write}
-_OBSTACLES: Final = {"env": env.find_obstacle, "consul": consul.find_obstacle}
 _URL: Final = re.compile(r"[A-Za-z][A-Za-z0-9+]*://")
 _OUTPUT_BYTES: Final = 1 << 16
-_LOG_MAGIC: Final = b"SLKVLOG"
 
 
 class _Outcome(NamedTuple):
@@ -53,8 +51,10 @@ async def run_export(store: Store, arguments: ExportArguments) -> None:
     if _URL.match(arguments.target):
         raise CommandFailed("the target must be on this machine; export to `-`, and upload that", ExitStatus.USAGE)
     is_output = Location(LocalStorage(), arguments.target).is_standard_output
-    with _explain_errors(arguments.target):
+    with explain_errors("write", arguments.target):
         format_name = _choose_format(arguments, is_output=is_output)
+    if is_output and format_name == "env" and arguments.output == "json":
+        streams.warn_unused("--output", "the keys take the output")
     if arguments.target.endswith(".age"):
         streams.note(f"warning: in spite of its name, {arguments.target} will not be encrypted; only a backup can be")
     scope = Scope(as_folder(arguments.prefix or b""), is_prefix=True)
@@ -68,7 +68,7 @@ async def run_export(store: Store, arguments: ExportArguments) -> None:
         if is_output:
             _write_output(items, format_name, is_dry_run=arguments.dry_run)
             return
-        with _explain_errors(arguments.target):
+        with explain_errors("write", arguments.target):
             path = parse_path(arguments.target)
             is_folder = format_name == "folder"
             outcome = _write_folder(items, path, arguments) if is_folder else _write_file(items, format_name, arguments)
@@ -100,20 +100,25 @@ def _choose_format(arguments: ExportArguments, *, is_output: bool) -> str:
 
 async def _read_keys(state: State, scope: Scope, format_name: str, items: Spool) -> None:
     """Fill `items` with the names that the format has. Raises `CommandFailed` if it can't hold all keys."""
-    start, find_obstacle = 0 if format_name == "consul" else len(scope.name), _OBSTACLES.get(format_name)
+    start, remarks = 0 if format_name == "consul" else len(scope.name), Remarks()
     first_refusal, refused, leased = "", 0, 0
     with count_progress() as advance:
         async for key, item in state:
             value = parse_member(item, "value")
-            if find_obstacle is not None and (obstacle := find_obstacle(key[start:], value)):
+            if format_name == "env":
+                obstacle = env.add_variable(items, key[start:], value, quote(key), remarks)
+            else:
+                obstacle = consul.find_obstacle(key) if format_name == "consul" else None
+                items.add(key[start:], value)
+            if obstacle:
                 first_refusal, refused = first_refusal or f"the key {quote(key)}: {obstacle}", refused + 1
-            items.add(key[start:], value)
             leased += bool(item.get("lease"))
             advance()
     if refused:
         others = f" (nor {format_count(refused - 1, 'other key')})" if refused > 1 else ""
         problem = f"nothing was written, because the format {format_name} can't hold {first_refusal}{others}"
         raise CommandFailed(f"{problem}; a folder or a JSON file holds every key")
+    remarks.show_remarks()
     if leased:
         streams.note(f"the export lacks the leases of {format_count(leased, 'key')}; an import would make them last")
 
@@ -148,31 +153,16 @@ def _write_output(items: Spool, format_name: str, *, is_dry_run: bool) -> None:
 
 
 def _write_file(items: Spool, format_name: str, arguments: ExportArguments) -> _Outcome:
-    """Write a file in one step, or to a pipe. Only the owner may read a new file, and a replaced one keeps its mode."""
     path = parse_path(arguments.target)
-    present = path.stat() if path.exists() else None
-    is_regular = present is not None and stat.S_ISREG(present.st_mode)
-    is_loss = is_regular and present is not None and present.st_size > 0
-    if is_loss:
-        _refuse_log(path)
+    if is_loss := path.is_file() and path.stat().st_size > 0:
+        protect_data(path)
         if _has_content(path, _render(items, format_name, lambda: None)):
             return _Outcome(0)
         _ask([(os.fsencode(arguments.target), b"~")], arguments)
     if not arguments.dry_run:
-        opening = replace_file(path.resolve()) if present is None or is_regular else path.open("wb")
-        with opening as file, count_progress(len(items)) as advance:
-            if present is not None and is_regular:
-                os.fchmod(file.fileno(), present.st_mode & 0o777)
+        with replace_file(path) as file, count_progress(len(items)) as advance:
             file.writelines(_render(items, format_name, advance))
     return _Outcome(1, replaced=int(is_loss))
-
-
-def _refuse_log(path: Path) -> None:
-    """Protect the data of `slkv serve`, which is in the working folder by default."""
-    with contextlib.suppress(OSError), path.open("rb") as file:
-        if file.read(len(_LOG_MAGIC)) == _LOG_MAGIC:
-            problem = f"nothing was written, because {path} is the log of a store; name another target"
-            raise CommandFailed(problem, ExitStatus.CONDITION_FAILED)
 
 
 def _has_content(path: Path, parts: Iterable[bytes]) -> bool:
@@ -186,9 +176,8 @@ def _write_folder(items: Spool, path: Path, arguments: ExportArguments) -> _Outc
             target.stage(items.read_items(descending=True), advance)
         with count_progress(target.count) as advance:
             target.compare(advance, prunes=arguments.prune)
-        for name, _ in target.losses.read_items():
-            if stat.S_ISREG((lost := path / os.fsdecode(name)).lstat().st_mode):
-                _refuse_log(lost)
+        if target.backups:
+            streams.note(f"--prune keeps {format_count(len(target.backups), 'backup')}, such as {max(target.backups)}")
         if target.losses:
             _ask(target.losses.read_items(), arguments)
         if not arguments.dry_run:
@@ -216,15 +205,3 @@ def _ask(losses: Iterable[tuple[bytes, bytes]], arguments: ExportArguments) -> N
             streams.note(line)
     if not arguments.yes and not arguments.dry_run:
         require_consent()
-
-
-@contextlib.contextmanager
-def _explain_errors(target: str) -> Iterator[None]:
-    try:
-        yield
-    except BrokenPipeError:
-        raise
-    except OSError as error:
-        status = ExitStatus.ACCESS_DENIED if isinstance(error, PermissionError) else ExitStatus.FAILED
-        place = os.fsdecode(error.filename) if isinstance(error.filename, bytes) else target
-        raise CommandFailed(f"can't write {place}: {error.strerror}", status) from error

@@ -12,25 +12,34 @@ from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.migration import snapshot_file
 from sharedlogkv.cli.transfer.collector import BadSource
 from sharedlogkv.cli.transfer.formats.env import ASSIGNMENT
-from sharedlogkv.cli.transfer.formats.text import find_encoding
+from sharedlogkv.cli.transfer.formats.text import read_head
 from sharedlogkv.inputs.typed import parse_path
 
 _ENV_NAME: Final = re.compile(r"\.env([._-].*)?|.*\.env|.*\.env\.[^.]*", re.IGNORECASE)
-_OTHER_SUFFIXES: Final = frozenset({".yaml", ".yml", ".toml", ".ini", ".properties", ".xml", ".hcl", ".conf", ".cfg"})
+_SUFFIXES: Final = {".json": "json", ".yaml": "yaml", ".yml": "yaml", ".toml": "toml", ".properties": "properties"}
+_OTHER_SUFFIXES: Final = frozenset({".ini", ".xml", ".hcl", ".conf", ".cfg"})
 """Some of these look like `.env` files, but have other rules for quotes, comments and escapes."""
 _FILE_SUFFIXES: Final = frozenset({".txt", ".csv", ".jsonl", ".gz", ".tgz", ".tar", ".zip", ".slkv", ".db"})
 _BACKUP_NAME: Final = re.compile(r"[^.].*\.slkv(\.gz|\.age)?")
 _BACKUP_START: Final = re.compile(rb'\x1f\x8b|\{\s*"format":\s*"%s"|SLKVLOG' % FORMAT.encode())
 _ARCHIVE: Final = re.compile(rb"PK\x03\x04|\xfd7zXZ|BZh[1-9]1AY|\x28\xb5\x2f\xfd|.{257}ustar", re.DOTALL)
 _FIRST_STATEMENT: Final = re.compile(r"(?:\s++|(?:#|//).*+)*+")
+_STARTS: Final = {
+    "env": ASSIGNMENT,
+    "toml": re.compile(r"""\[\[?[\w .\-"']+\]|"[^"\n]*"[ \t]*="""),
+    "properties": re.compile(r"!(?!!)"),
+    "yaml": re.compile(r"""---\s|%YAML|(?:[^\W\d][\w./-]*|[.$][\w.-]+|"[^"\n]*"|'[^'\n]*')[ \t]*:\s"""),
+}
+"""The first statement of a file whose name says nothing. `404: Not Found` is no YAML here."""
 _ONE_KEY: Final = "to store the file as one key, run `slkv put KEY < FILE`, or import its folder"
+_UNKNOWN: Final = f"the format is not known; name it with --format, such as yaml, toml, properties or env; {_ONE_KEY}"
 
 
-def _recognise_name(path: str) -> str | None:
-    """Return `json` or `env` if a file's name says so, and `other` for a format that is not supported."""
+def recognise_name(path: str) -> str | None:
+    """Return the format that a file's name says, and `other` for a format that is not supported."""
     name = PurePath(path)
-    if name.suffix.lower() == ".json":
-        return "json"
+    if name.suffix.lower() in _SUFFIXES:
+        return _SUFFIXES[name.suffix.lower()]
     if name.suffix.lower() in _OTHER_SUFFIXES:
         return "other"
     return "env" if _ENV_NAME.fullmatch(name.name) else None
@@ -40,8 +49,8 @@ def recognise_target(target: str) -> str:
     """Return the format for an export. A name that does not look like that of a file is a folder."""
     if target.endswith("/") or parse_path(target).is_dir():
         return "folder"
-    by_name = _recognise_name(target)
-    if by_name == "other" or (by_name is None and PurePath(target).suffix.lower() in _FILE_SUFFIXES):
+    by_name = recognise_name(target)
+    if by_name not in ("json", "env", None) or (by_name is None and PurePath(target).suffix.lower() in _FILE_SUFFIXES):
         advice = "name a .json or .env file, add --format, or end a folder's name with /"
         raise CommandFailed(f"an export can't have the format that the name {target} says; {advice}", ExitStatus.USAGE)
     return by_name or "folder"
@@ -50,7 +59,7 @@ def recognise_target(target: str) -> str:
 def recognise_file(file: IO[bytes], name: str) -> str:
     """Return the format of a file. Raises `BadSource` with a remedy if it has none of the formats."""
     file.seek(0)
-    head, by_name = file.read(HEAD_BYTES), _recognise_name(name)
+    head, by_name = file.read(HEAD_BYTES), recognise_name(name)
     if _BACKUP_START.match(head):
         return "backup"  # its reader knows what to say about a store's log and other gzip files
     if snapshot_file.is_snapshot(head):
@@ -59,11 +68,12 @@ def recognise_file(file: IO[bytes], name: str) -> str:
         raise BadSource(name, "the whole file is encrypted; import the output of `age --decrypt`")
     if _ARCHIVE.match(head):
         raise BadSource(name, "the file is an archive; unpack it, and import its content")
-    text = head.decode(find_encoding(head), "replace").replace("\0", "").replace("\r", "\n")
+    if by_name == "other":
+        raise BadSource(name, _UNKNOWN)
+    if by_name in ("yaml", "toml", "properties"):
+        return by_name
+    text = read_head(file)
     start = _FIRST_STATEMENT.sub("", text, count=1)
-    if by_name == "other" or (by_name is None and start.startswith("---")):
-        convert = "for a key for each setting, convert it to JSON, as with `yq -o json FILE | slkv import -`"
-        raise BadSource(name, f"a single file must be JSON, .env or a backup; {_ONE_KEY}; {convert}")
     if start.startswith("{"):
         return "json"
     if re.match(r'\[\s*[{\]"]', start) or (by_name == "json" and start.startswith("[")):
@@ -72,9 +82,10 @@ def recognise_file(file: IO[bytes], name: str) -> str:
         return by_name
     if not text.strip():
         raise BadSource(name, "it is empty")
-    if ASSIGNMENT.match(start):
-        return "env"
-    raise BadSource(name, f"the format is not known; name it with --format; or, {_ONE_KEY}")
+    for format_name, pattern in _STARTS.items():
+        if pattern.match(start):
+            return format_name
+    raise BadSource(name, _UNKNOWN)
 
 
 def recognise_folder(path: Path) -> str:

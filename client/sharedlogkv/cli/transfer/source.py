@@ -12,15 +12,17 @@ from sharedlogkv.cli.backup.locations import parse_backup_source
 from sharedlogkv.cli.backup.storage import STANDARD_STREAM
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.options.sources import SourceArguments
-from sharedlogkv.cli.scope import Scope, as_folder
+from sharedlogkv.cli.scope import Scope
+from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.progress_bar import count_progress
 from sharedlogkv.cli.transfer.collector import BadSource, Collector
 from sharedlogkv.cli.transfer.folders.reader import read_folder
-from sharedlogkv.cli.transfer.formats import backup, consul, env, json_object
-from sharedlogkv.cli.transfer.recognition import recognise_file, recognise_folder
+from sharedlogkv.cli.transfer.formats import backup, consul, documents, env
+from sharedlogkv.cli.transfer.recognition import recognise_file, recognise_folder, recognise_name
 from sharedlogkv.cli.transfer.spool import Spool, open_spool
 from sharedlogkv.inputs.typed import parse_path
 
+_DOCUMENT_FORMATS: Final = ("json", "yaml", "toml", "properties")
 _PLACEHOLDERS: Final = frozenset({b".gitkeep", b".keep", b".gitignore", b".DS_Store", b"Thumbs.db", b"desktop.ini"})
 """Git holds no empty folder without such a file, and file managers add their own."""
 
@@ -31,13 +33,20 @@ class Source:
     Attributes:
         name: the source for a message.
         format: one of `IMPORT_FORMATS`.
-        prefix: all keys begin with it. Compare and prune this prefix, and not the one that the user typed.
+        scope: covers all keys. Compare and prune this scope, and not the prefix that the user typed.
+        is_secret: True if no value may be shown.
+        faults: the number of files that are left out for their wrong content.
     """
 
-    def __init__(self, name: str, format_name: str, prefix: bytes, keys: Spool, left_out: Spool) -> None:
+    def __init__(
+        self, name: str, format_name: str, scope: Scope, keys: Spool, left_out: Spool, *, is_secret: bool, faults: int
+    ) -> None:
         self.name = name
         self.format = format_name
-        self.prefix = prefix
+        self.scope = scope
+        self.prefix = scope.name
+        self.is_secret = is_secret
+        self.faults = faults
         self._keys = keys
         self._left_out = left_out
 
@@ -49,7 +58,7 @@ class Source:
     @property
     def is_empty(self) -> bool:
         """True if there is no key, or only the files that an emptied folder still has."""
-        names = (key.removeprefix(self.prefix).rpartition(b"/")[2] for key, _ in self.read_items())
+        names = (key.removeprefix(self.scope.name).rpartition(b"/")[2] for key, _ in self.read_items())
         return all(name in _PLACEHOLDERS for name in names)
 
     def read_items(self) -> Iterator[tuple[bytes, bytes]]:
@@ -80,29 +89,31 @@ def open_source(arguments: SourceArguments, prefix: bytes, *, store_name: str = 
     Raises:
         CommandFailed: the source can't be read, or has a fault.
     """
-    from_prefix = None if arguments.from_prefix is None else as_folder(arguments.from_prefix)
     identities = read_age_keys(arguments, location=arguments.source).identities
     with open_spool() as keys, open_spool() as left_out:
         with _open(arguments, store_name) as (name, format_name, file), count_progress() as advance:
             _check_options(arguments, name, format_name)
-            collector = Collector(as_folder(prefix), from_prefix, keys, left_out, advance)
+            collector = Collector(prefix, arguments.from_prefix, keys, left_out, advance)
             if file is None:
-                read_folder(parse_path(name), collector)
-            elif format_name == "json":
-                json_object.read(file, name, collector, keeps_objects=arguments.keep_objects)
+                read_folder(parse_path(name), collector, skips_ignored=arguments.skip_ignored)
+            elif format_name in _DOCUMENT_FORMATS:
+                documents.read(file, name, format_name, collector, arguments)
             elif format_name == "env":
-                env.read(file, name, collector)
+                env.read(file, name, collector, is_certain=bool(arguments.format or recognise_name(name)))
             elif format_name == "consul":
                 consul.read(file, name, collector, is_certain=arguments.format is not None)
             else:
                 with BackupReader(file, name).decrypt(identities) as reader:
                     backup.read(reader, name, collector, drops_leases=arguments.drop_leases)
+        scope = collector.finish()
         collector.show_remarks()
         if collector.from_prefix and not keys and not left_out:
             no_match = Scope(collector.from_prefix, is_prefix=True).describe_no_match(f"in {name}")
-            advice = "" if from_prefix is not None else "; to take keys with another prefix, add --from-prefix"
+            advice = (
+                "" if arguments.from_prefix is not None else "; to take keys with another prefix, add --from-prefix"
+            )
             raise CommandFailed(no_match + advice, ExitStatus.NOT_FOUND)
-        yield Source(name, format_name, collector.prefix, keys, left_out)
+        yield Source(name, format_name, scope, keys, left_out, is_secret=collector.is_secret, faults=collector.faults)
 
 
 @contextlib.contextmanager
@@ -128,7 +139,13 @@ def _open(arguments: SourceArguments, store_name: str) -> Iterator[tuple[str, st
     with location.storage.open(text) as file:
         if format_name == "folder":
             raise BadSource(name, "it is not a folder; leave out --format")
-        yield name, format_name or recognise_file(file, name), file
+        found = format_name or recognise_file(file, name)
+        try:
+            yield name, found, file
+        except BadSource:
+            if not format_name and not recognise_name(name) and found in ("env", "yaml", "toml", "properties"):
+                streams.note(f"{name} was read as {found}; for another format, add --format env|yaml|toml|properties")
+            raise
 
 
 def _is_device(text: str) -> bool:
@@ -139,9 +156,12 @@ def _is_device(text: str) -> bool:
 
 
 def _check_options(arguments: SourceArguments, name: str, format_name: str) -> None:
-    if arguments.keep_objects and format_name != "json":
-        raise BadSource(name, f"--keep-objects is for a JSON object, but the format is {format_name}")
-    if arguments.identity_files and format_name != "backup":
-        raise BadSource(name, f"--identity is for a backup, but the format is {format_name}")
-    if arguments.drop_leases and format_name != "backup":
-        raise BadSource(name, f"--drop-leases is for a backup, but the format is {format_name}")
+    for option, is_given, formats, purpose in (
+        ("--keep-objects", arguments.keep_objects, ("json", "yaml", "toml"), "a JSON object, YAML or TOML"),
+        ("--documents", arguments.documents, _DOCUMENT_FORMATS, "YAML, properties or a List of Kubernetes"),
+        ("--identity", arguments.identity_files, ("backup",), "a backup"),
+        ("--skip-ignored", arguments.skip_ignored, ("folder",), "a folder"),
+        ("--drop-leases", arguments.drop_leases, ("backup",), "a backup"),
+    ):
+        if is_given and format_name not in formats:
+            raise BadSource(name, f"{option} is for {purpose}, but the format is {format_name}")

@@ -12,7 +12,7 @@ def read(reader: BackupReader, name: str, collector: Collector, *, drops_leases:
     A key with a lease is left out unless `drops_leases`, because nobody would ever remove it.
     """
     if collector.from_prefix is None:
-        collector.from_prefix = collector.prefix
+        collector.keep_names()
     for kind, page in reader.read_pages(with_origins=False):
         for item in page if kind == "items" else ():
             try:

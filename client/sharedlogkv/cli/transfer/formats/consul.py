@@ -9,8 +9,8 @@ from collections.abc import Iterable, Iterator
 from typing import IO, Final, NamedTuple
 
 from sharedlogkv.cli.transfer.collector import BadSource, Collector, quote
-from sharedlogkv.cli.transfer.formats.json_object import decode_text, encode_string, parse_base64
 from sharedlogkv.cli.transfer.formats.json_scanner import JsonScanner, Members
+from sharedlogkv.cli.transfer.formats.text import decode_text, encode_string, parse_base64
 
 _FORM: Final = '{"key": "...", "flags": 0, "value": "BASE64"}, as `consul kv export` writes it'
 
@@ -76,7 +76,7 @@ def _read_entries(file: IO[bytes], name: str, *, is_certain: bool) -> Iterator[_
     scanner.require_end()
 
 
-def find_obstacle(key: bytes, _value: bytes) -> str | None:
+def find_obstacle(key: bytes) -> str | None:
     """Return why the format can't hold a key; None if it can."""
     return "it is not UTF-8" if decode_text(key) is None else None
 

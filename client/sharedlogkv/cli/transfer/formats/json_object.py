@@ -14,86 +14,89 @@ An export writes one flat object of strings, and uses base64 only for bytes that
 import base64
 import itertools
 import json
+import re
 from collections.abc import Iterable, Iterator
 from typing import IO, Final
 
-from sharedlogkv.cli.transfer.collector import BadSource, Collector, quote
 from sharedlogkv.cli.transfer.formats.json_scanner import JsonScanner, Members
+from sharedlogkv.cli.transfer.formats.text import decode_text, encode_string, parse_base64, read_head
+from sharedlogkv.cli.transfer.formats.tree import Bare, Node, build_repetition_error, check_depth
 from sharedlogkv.cli.transfer.spool import Spool, open_spool
 
 _BASE64_MEMBER: Final = "$base64"
 _BASE64_NAME: Final = "$base64:"
-_DEPTH_LIMIT: Final = 100
+_MANIFEST: Final = re.compile(r'"apiVersion"\s*:\s*"v1"|"kind"\s*:\s*"(ConfigMap|Secret)"')
 
 
-def read(file: IO[bytes], name: str, collector: Collector, *, keeps_objects: bool = False) -> None:
-    """Give the members of a file to `collector`. Raises `BadSource`."""
+def read(file: IO[bytes], name: str, seen: Spool, *, keeps_objects: bool) -> Node:
+    """Return the document. The file is read, and `BadSource` is raised, while the caller goes through its members.
+
+    `seen` is an empty spool, in which repeated names are found.
+    """
+
+    def read_members() -> Iterator[tuple[bytes | None, Node]]:
+        scanner = JsonScanner(file, name)
+        if scanner.peek() != "{":
+            raise scanner.build_error('a JSON object, such as {"name": "value"}')
+        yield from _Reader(scanner, seen, keeps_objects=keeps_objects).read_object(is_nested=False)
+        scanner.require_end()
+
+    return Node(read_members(), name)
+
+
+def read_manifest(file: IO[bytes], name: str) -> Node | None:
+    """Return the whole document in memory, if it begins like an object of Kubernetes. Raises `BadSource`."""
+    if not _MANIFEST.search(read_head(file)):
+        return None
     scanner = JsonScanner(file, name)
-    if scanner.peek() != "{":
-        raise scanner.build_error('a JSON object, such as {"name": "value"}')
     with open_spool() as seen:
-        _Reader(scanner, collector, seen, keeps_objects=keeps_objects).read_object([], name)
+        document = _Reader(scanner, seen, keeps_objects=False).read_whole(scanner.describe(), 0)
     scanner.require_end()
+    return document
 
 
 class _Reader:
-    def __init__(self, scanner: JsonScanner, collector: Collector, seen: Spool, *, keeps_objects: bool) -> None:
+    def __init__(self, scanner: JsonScanner, seen: Spool, *, keeps_objects: bool) -> None:
         self._scanner = scanner
-        self._collector = collector
         self._seen = seen  # the members, each after the number of its object
         self._keeps_objects = keeps_objects
         self._numbers = itertools.count()
 
-    def read_object(self, path: list[bytes], origin: str) -> None:
-        if len(path) > _DEPTH_LIMIT:
-            raise BadSource(origin, f"the objects are nested more than {_DEPTH_LIMIT} deep")
-        number, is_empty = b"%d " % next(self._numbers), True
-        for member, member_origin in self._scanner.read_members():
-            is_empty, part = False, _parse_name(member, member_origin)
-            if not self._seen.add(number + part, origin=member_origin):
-                problem = f"the member {quote(part)} is also in {self._seen.get(number + part)[1]}"
-                raise BadSource(member_origin, f"{problem}; remove one of the two")
-            if path and member == _BASE64_MEMBER:
-                value = parse_base64(self._scanner.read_value()[0], member_origin)
-                self._collector.add(b"/".join(path), value, member_origin)
+    def read_object(self, *, is_nested: bool = True) -> Iterator[tuple[bytes | None, Node]]:
+        for name, origin in self._read_names():
+            if is_nested and name == _BASE64_MEMBER.encode():
+                yield None, Node(parse_base64(self._scanner.read_value()[0], origin), origin)
             elif self._scanner.peek() == "{" and not self._keeps_objects:
-                self.read_object([*path, part], member_origin)
+                yield name, Node(self.read_object(), origin)
             else:
-                self._collector.add(b"/".join([*path, part]), self._read_value(member_origin), member_origin)
-        if is_empty and path:
-            self._collector.add(b"/".join(path), b"{}", origin)
+                yield name, Node(self._read_value(origin), origin)
+
+    def read_whole(self, origin: str, depth: int) -> Node:
+        check_depth(depth, origin)
+        if self._scanner.peek() == "{":
+            return Node({name: self.read_whole(place, depth + 1) for name, place in self._read_names()}, origin)
+        if self._scanner.peek() == "[":
+            return Node([self.read_whole(place, depth + 1) for place in self._scanner.read_elements()], origin)
+        return Node(self._read_value(origin), origin)
+
+    def _read_names(self) -> Iterator[tuple[bytes, str]]:
+        number = b"%d " % next(self._numbers)
+        for member, origin in self._scanner.read_members():
+            name = _parse_name(member, origin)
+            if not self._seen.add(number + name, origin=origin):
+                raise build_repetition_error(name, origin, self._seen.get(number + name)[1])
+            yield name, origin
 
     def _read_value(self, origin: str) -> bytes:
         value, text = self._scanner.read_value()
-        if value is None:
-            self._collector.remark(origin, "null is imported as the text 'null'")
         if isinstance(value, Members) and [member for member, _ in value] == [_BASE64_MEMBER]:
             return parse_base64(value[0][1], origin)
-        return encode_string(value if isinstance(value, str) else text, origin)
+        return encode_string(value, origin) if type(value) is str else Bare(text.encode())
 
 
 def _parse_name(member: str, origin: str) -> bytes:
     is_encoded = member.startswith(_BASE64_NAME)
     return parse_base64(member.removeprefix(_BASE64_NAME), origin) if is_encoded else encode_string(member, origin)
-
-
-def encode_string(text: str, origin: str) -> bytes:
-    """Return a string of JSON as UTF-8. Raises `BadSource` if it is not Unicode."""
-    try:
-        return text.encode()
-    except UnicodeEncodeError as error:
-        problem = f"the escape \\u{ord(text[error.start]):04x} is half of a surrogate pair, and so no character"
-        raise BadSource(origin, problem) from None
-
-
-def parse_base64(value: object, origin: str) -> bytes:
-    """Return the bytes of a string in base64, which may have line breaks. Raises `BadSource` for any other value."""
-    try:
-        if type(value) is str:
-            return base64.b64decode(value.replace("\n", "").replace("\r", ""), validate=True)
-    except ValueError:
-        pass
-    raise BadSource(origin, "expected a string in base64")
 
 
 def write(items: Iterable[tuple[bytes, bytes]]) -> Iterator[bytes]:
@@ -107,14 +110,6 @@ def write(items: Iterable[tuple[bytes, bytes]]) -> Iterator[bytes]:
         yield f"{separator}\n  {_dump(member)}: {_dump(document)}".encode()
         separator = ","
     yield b"{}\n" if separator == "{" else b"\n}\n"
-
-
-def decode_text(data: bytes) -> str | None:
-    """Return None if the bytes are not UTF-8."""
-    try:
-        return data.decode()
-    except UnicodeDecodeError:
-        return None
 
 
 _dump: Final = json.JSONEncoder(ensure_ascii=False).encode

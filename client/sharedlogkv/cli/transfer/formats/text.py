@@ -1,15 +1,18 @@
 """Reads a text file of any size as editors save it: UTF-8 or UTF-16, with a byte order mark, and any line breaks."""
 
+import base64
 import codecs
 import io
 import re
 from typing import IO, Final
 
-from sharedlogkv.cli.transfer.collector import BadSource
+from sharedlogkv.cli.transfer.collector import VALUE_LIMIT_BYTES, BadSource
 
 CHUNK_CHARACTERS: Final = 1 << 16
 
+_HEAD_BYTES: Final = 1 << 16
 _MARKS: Final = {
+    codecs.BOM_UTF8: "utf-8-sig",
     codecs.BOM_UTF32_LE: "utf-32",
     codecs.BOM_UTF32_BE: "utf-32",
     codecs.BOM_UTF16_LE: "utf-16",
@@ -18,13 +21,31 @@ _MARKS: Final = {
 _NOT_TEXT: Final = re.compile("[\0\ud800-\udfff]")
 
 
-def find_encoding(head: bytes) -> str:
-    """Return the codec for a file that begins with `head`."""
-    return next((name for mark, name in _MARKS.items() if head.startswith(mark)), "utf-8-sig")
+def _find_encoding(head: bytes, default: str = "utf-8") -> str:
+    return next((name for mark, name in _MARKS.items() if head.startswith(mark)), default)
+
+
+def read_head(file: IO[bytes]) -> str:
+    """Return the beginning of any file as text, for a guess at its format."""
+    file.seek(0)
+    head = file.read(_HEAD_BYTES)
+    return head.decode(_find_encoding(head), "replace").replace("\0", "").replace("\r", "\n")
+
+
+def read_text(file: IO[bytes], name: str, *, encoding: str = "utf-8") -> str:
+    """Return a whole file, for a parser that takes no parts. Raises `BadSource`."""
+    window = TextWindow(file, name, encoding)
+    while not window.is_at_end:
+        window.extend()
+        if len(window.text) > VALUE_LIMIT_BYTES:
+            raise BadSource(name, f"only JSON and .env files may exceed {VALUE_LIMIT_BYTES >> 20} MiB; split the file")
+    return re.sub("(?m)^\ufeff+", "", window.text)  # joined files each have a byte order mark
 
 
 class TextWindow:
     """The part of a file that a parser works on. Each line break is one line feed.
+
+    `encoding` holds for a file without a byte order mark.
 
     Attributes:
         text: ends where the reading has got to.
@@ -32,7 +53,7 @@ class TextWindow:
         is_at_end: True if `text` ends with the file.
     """
 
-    def __init__(self, file: IO[bytes], name: str) -> None:
+    def __init__(self, file: IO[bytes], name: str, encoding: str = "utf-8") -> None:
         self.text = ""
         self.position = 0
         self.is_at_end = False
@@ -40,9 +61,9 @@ class TextWindow:
         self._name = name
         self._line, self._counted = 1, 0  # the line at an index of `text`
         file.seek(0)
-        self._encoding = find_encoding(file.read(4))
+        self._encoding = _find_encoding(file.read(4), encoding)
         file.seek(0)
-        errors = "surrogateescape" if self._encoding == "utf-8-sig" else "surrogatepass"
+        errors = "surrogatepass" if self._encoding in ("utf-16", "utf-32") else "surrogateescape"
         self._decoder = io.IncrementalNewlineDecoder(codecs.getincrementaldecoder(self._encoding)(errors), True)
 
     def extend(self) -> None:
@@ -71,3 +92,30 @@ class TextWindow:
         self._line += self.text.count("\n", self._counted, index) - self.text.count("\n", index, self._counted)
         self._counted = index
         return self._line
+
+
+def encode_string(text: str, origin: str) -> bytes:
+    """Return a string that had escapes as UTF-8. Raises `BadSource` if it is not Unicode."""
+    try:
+        return text.encode()
+    except UnicodeEncodeError as error:
+        problem = f"the escape \\u{ord(text[error.start]):04x} is half of a surrogate pair, and so no character"
+        raise BadSource(origin, problem) from None
+
+
+def parse_base64(value: object, origin: str) -> bytes:
+    """Return the bytes of a string in base64, which may have line breaks. Raises `BadSource` for any other value."""
+    try:
+        if type(value) is str:
+            return base64.b64decode(value.replace("\n", "").replace("\r", ""), validate=True)
+    except ValueError:
+        pass
+    raise BadSource(origin, "expected a string in base64")
+
+
+def decode_text(data: bytes) -> str | None:
+    """Return None if the bytes are not UTF-8."""
+    try:
+        return data.decode()
+    except UnicodeDecodeError:
+        return None
