@@ -4,8 +4,10 @@ import asyncio
 import contextlib
 import os
 import pty
+import re
 import signal
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -15,6 +17,8 @@ from sharedlogkv.cli.arguments import parse_arguments
 from sharedlogkv.cli.connection import parse_connection
 from sharedlogkv.cli.errors import CommandExited, CommandFailed, ExitStatus
 from sharedlogkv.cli.run.command import run_with_settings
+from sharedlogkv.cli.run.settings import Settings
+from sharedlogkv.cli.run.variables import Variables
 from sharedlogkv.client import Delete, Put, Store, Unavailable
 from tests.integration.client.client_stores import leading, proxied, refusing_url, url_of
 from tests.support.eventually import eventually
@@ -325,3 +329,141 @@ async def test_as_process_1_it_reaps_orphans_and_passes_sigterm_on(replica, stor
     words = *container, "slkv", "run", "--prefix", "app/", "--", "sh", "-c", script
     async with started(url_of(replica), *words) as slkv, asyncio.timeout(60):
         assert (await slkv.stdout.read(), await slkv.wait()) == (b"reaped by 1\n", 4)
+
+
+@pytest.mark.parametrize(("options", "values"), [((), "$A$B"), (("--dir", "d"), "$(cat d/a d/b)")])
+async def test_a_later_prefix_wins_and_may_be_empty(replica, store, output, options, values):
+    replica.set_policy(build_policy(build_user("admin", "admin"), build_user("reader", "read", prefix="app")))
+    (output.folder / "token").write_text(token_of("reader"))
+    await store.put("app/b", "1")
+    options = "--prefix", "app-prod", "--token-file", "token", *options
+    async with running(url_of(replica), f"echo {values}; exec sleep 100", *options):
+        await output.expect("11")
+        await output.expect_note("no key begins with 'app-prod/'")
+        await store.transaction(then=[Put("app/a", "2"), Put("app-prod/b", "2")])
+        await output.expect("11", "22")
+        await store.delete("app-prod/b")
+        await output.expect("11", "22", "21")
+        await store.transaction(then=[Delete("app/a"), Delete("app/b"), Put("app-prod/b", "3")])
+        await output.expect_note("keeps its settings: no key begins with 'app/'")
+
+
+async def test_a_transaction_on_two_prefixes_arrives_whole_while_one_mirror_lags(store):
+    async with store.mirror("prod/") as lagging:
+        pass
+    await store.transaction(then=[Put("app/a", "2"), Put("prod/b", "2")])
+    async with store.mirror("app/") as fresh:
+        settings = Settings(store, {b"app/": fresh, b"prod/": lagging}, Variables({}, []), allows_empty=False)
+        await settings.update()
+    assert settings.target.environ == {"A": "2", "B": "2"}
+
+
+WARM_SERVER = """trap 'echo stopping' TERM
+    sh -c 'echo "start $A"; until test -e done$A; do sleep 0.01; done; echo finished' & wait; wait"""
+"""As in Celery, the main process waits for its worker on SIGTERM, and the worker has no handler."""
+
+
+@pytest.mark.parametrize("script", ["exec sh server", "sh server; :", "sh -c 'sh server; :'; :"])
+async def test_a_restart_lets_a_server_stop_its_own_workers(replica, store, output, script):
+    (output.folder / "server").write_text(WARM_SERVER)
+    async with running(url_of(replica), script, "--grace", "100"):
+        await output.expect("start 1")
+        await store.put("app/a", "2")
+        await output.expect("start 1", "stopping")
+        (output.folder / "done1").touch()
+        await output.expect("start 1", "stopping", "finished", "start 2")
+
+
+async def test_a_stop_kills_no_server_behind_a_shell(replica, store, output, monkeypatch):
+    monkeypatch.setattr("sharedlogkv.cli.options.programs.GRACE_SECONDS", 0)
+    (output.folder / "server").write_text(WARM_SERVER)
+    async with running(url_of(replica), "sh server; :") as task:
+        await output.expect("start 1")
+        os.kill(os.getpid(), signal.SIGTERM)
+        await output.expect_note("waiting for the command's children")
+        await output.expect("start 1", "stopping")
+        (output.folder / "done1").touch()
+        with pytest.raises(CommandExited, match="143"):
+            await task
+        await output.expect("start 1", "stopping", "finished")
+
+
+async def test_a_command_that_outlives_sigquit_still_gets_changes(replica, store, output):
+    (output.folder / "server").write_text('trap "echo stacks" QUIT; echo $A; while :; do sleep 0.01; done')
+    async with running(url_of(replica), "exec env --default-signal sh server", "--grace", "0"):
+        await output.expect("1")
+        os.kill(os.getpid(), signal.SIGQUIT)
+        await output.expect("1", "stacks")
+        await store.put("app/a", "2")
+        await output.expect("1", "stacks", "2")
+
+
+REPORTER = """import os, signal
+signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+role = b"main" if os.fork() else b"worker"
+os.write(1, b"%d\\n" % os.getpgrp())
+while True:
+    os.write(1, b"%s %d\\n" % (role, signal.sigwait(signal.valid_signals())))
+"""
+BOTH_COMMANDS = pytest.mark.parametrize("command", ["slkv run --prefix app --", "slkv lock job --ttl 600 --"])
+
+
+@BOTH_COMMANDS
+async def test_each_signal_reaches_the_same_processes_as_without_slkv_once(replica, store, command):
+    async def expect(numbers, *roles):
+        lines = sorted(f"{role} {number:d}\n".encode() for number in numbers for role in roles)
+        assert sorted([await slkv.stdout.readline() for _ in lines]) == lines
+
+    names = [
+        "TERM",
+        "INT",
+        "HUP",
+        "QUIT",
+        "USR1",
+        "USR2",
+        "WINCH",
+        "TTIN",
+        "TTOU",
+        "ALRM",
+        "ABRT",
+        "PWR",
+        "URG",
+        "RTMIN",
+    ]
+    numbers = [signal.Signals[f"SIG{name}"] for name in names]
+    words = "env", "--ignore-signal=HUP", "--block-signal=USR1", *command.split(), sys.executable, "-Sc", REPORTER
+    async with started(url_of(replica), *words, start_new_session=True) as slkv, asyncio.timeout(60):
+        [group] = {int(await slkv.stdout.readline()) for _ in range(2)}
+        for targets in ([slkv.pid], [-slkv.pid], [-slkv.pid], [-group, -slkv.pid]):
+            for number in numbers:
+                for target in targets:
+                    os.kill(target, number)
+            await expect(numbers, "main", *(["worker"] if targets[0] < 0 else []))
+        os.killpg(slkv.pid, signal.SIGRTMAX)  # A surplus signal would arrive before this one.
+        await expect([signal.SIGRTMAX], "main", "worker")
+
+
+@BOTH_COMMANDS
+async def test_the_command_inherits_the_same_state_as_without_slkv(replica, store, output, command):
+    async def describe(wrapper):
+        script = f"""exec env -u LC_ALL -u LC_CTYPE --ignore-signal=HUP,CHLD --block-signal=USR1 LANG=C LISTEN_PID=$$ \\
+            {wrapper} cat /proc/self/status /proc/self/environ /dev/fd/3 3< output"""
+        async with started(url_of(replica), "sh", "-c", script) as process, asyncio.timeout(60):
+            text = (await process.stdout.read()).decode().replace("\0", "\n")
+            assert await process.wait() == 0
+        [pid] = re.findall(r"(?m)^Pid:\t(\d+)", text)
+        return sorted(re.findall(r"(?m)^(?:SigIgn|SigBlk|Umask|L\w+=).*", text.replace(f"={pid}\n", "=own\n")))
+
+    assert await describe(command) == await describe("")
+
+
+async def test_job_control_stops_continues_and_interrupts_slkv_with_its_command(replica, store):
+    words = "env", "--default-signal", "slkv", "run", "--prefix", "app", "--", "sh", "-c", "echo $$; exec sleep 100"
+    async with started(url_of(replica), *words, process_group=0) as slkv, asyncio.timeout(60):
+        states = [Path(f"/proc/{pid}/status") for pid in (slkv.pid, int(await slkv.stdout.readline()))]
+        os.killpg(slkv.pid, signal.SIGTSTP)
+        await eventually(lambda: all("(stopped)" in state.read_text() for state in states), timeout_seconds=60)
+        os.killpg(slkv.pid, signal.SIGCONT)
+        await eventually(lambda: not any("(stopped)" in state.read_text() for state in states), timeout_seconds=60)
+        os.killpg(slkv.pid, signal.SIGINT)
+        assert await slkv.wait() == -signal.SIGINT

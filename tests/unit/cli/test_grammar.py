@@ -25,8 +25,9 @@ def test_a_prefix_has_the_same_forms_in_each_command(command):
 def test_a_prefix_has_these_forms_beside_a_file_or_a_program(line):
     for form in ("--prefix p/", "--prefix=p/", "p/ --prefix"):
         name, *words = line.format(form).split()
-        assert parse_arguments([name, *words], {}, is_plugin=False).prefix == b"p/", form
-        assert parse_arguments([name, "shop", *words], {}, is_plugin=True).prefix == b"p/", form
+        for store in ([], ["shop"]):
+            arguments = parse_arguments([name, *store, *words], {}, is_plugin=bool(store))
+            assert (arguments.prefixes if name == "run" else [arguments.prefix]) == [b"p/"], form
 
 
 @pytest.mark.parametrize(

@@ -16,8 +16,8 @@ from tests.support import virtual_time
 
 
 def build_environ(values, inherited=None, **settings):
-    variables = Variables(inherited or {}, ["true"], prefix=b"app/", **settings)
-    variables.apply(values)
+    variables = Variables(inherited or {}, ["true"], **settings)
+    variables.apply({b"app/": values})
     return variables.environ
 
 
@@ -50,14 +50,48 @@ DANGEROUS = b"""PATH path ld/preload ld.audit LD-LIBRARY-PATH DYLD_INSERT_LIBRAR
 
 @pytest.mark.parametrize("keeps_case", [False, True])
 def test_no_key_steers_a_loader_an_interpreter_a_shell_a_proxy_or_tls(keeps_case, capsys):
-    assert build_environ(dict.fromkeys(DANGEROUS, b"secret"), keeps_case=keeps_case) == {}
+    assert build_environ(dict.fromkeys(DANGEROUS, b"/secret"), keeps_case=keeps_case) == {}
     notes = capsys.readouterr().err
     assert (notes.count("pass --allow"), "secret" in notes) == (len(DANGEROUS), False)
 
 
 def test_common_settings_are_not_protected():
     names = b"PORT HOST DB_PATH DB_USER NODE_ENV APP_ENV LDAP_URL LOG_LEVEL TZ LANG DB_OPTIONS GIT_SHA AWS_REGION"
+    names += b" ENV BASEPATH XPATH TRUST_PROXY DB_OPTS HSTS_PRELOAD MEDIA_LIBRARY_PATH LD_SDK_KEY BUNDLE_ID TENANT_OPTS"
+    names += b" ONCALL_PAGER PERLIN_SEED PYTHONUNBUFFERED RUBY_VERSION DOTNET_ENVIRONMENT DB_CA_BUNDLE GIT_REPO_DIR"
     assert set(build_environ(dict.fromkeys(names.split(), b"1"))) == set(names.decode().split())
+
+
+@pytest.mark.parametrize("value", [b"$(id)", b"`id`", b"~/script", b"a/b", b".profile"])
+def test_env_is_protected_if_a_shell_could_run_it(value):
+    assert build_environ({b"env": value}) == {}
+
+
+def test_a_later_prefix_wins_in_any_spelling():
+    variables = Variables({}, [])
+    variables.apply({b"z/": {b"db/host": b"\0", b"db-host": b"2", b"port": b"1"}, b"a/": {b"DB_HOST": b""}})
+    assert variables.environ == {"DB_HOST": "", "PORT": "1"}
+
+
+def test_a_prefix_counts_where_it_is_named_last(capsys):
+    words = [r"run", r"--escaped", r"--prefix", r"a", r"--prefix=\x00", r"--prefix", r"a/", r"--", r"true"]
+    assert (parse_arguments(words, {}, is_plugin=False).prefixes, capsys.readouterr().err) == ([b"\0/", b"a/"], "")
+
+
+@pytest.mark.parametrize(
+    ("words", "option"),
+    [
+        ("run --prefix a --on-change none", "--pause 1"),
+        ("run --prefix a --on-change none", "--max-pause 1"),
+        ("run --prefix a --token-file t", "--pass-credentials"),
+        ("run --prefix a", "--output json"),
+        ("lock a", "--output json"),
+    ],
+)
+def test_an_option_without_effect_gets_a_warning(words, option, capsys):
+    for line in (words, f"{words} {option}"):
+        parse_arguments([*line.split(), "--", "true"], {}, is_plugin=False)
+    assert capsys.readouterr().err.count(f"warning: {option.split()[0]}") == 1
 
 
 def test_a_variable_that_is_already_set_or_protected_needs_to_be_allowed(capsys):
@@ -69,8 +103,8 @@ def test_a_variable_that_is_already_set_or_protected_needs_to_be_allowed(capsys)
 
 @pytest.mark.parametrize("key", [b"", "pa\N{LATIN SMALL LETTER LONG S}s".encode(), b"a\0b", b"\xff", b"a\n"])
 def test_a_key_without_a_usable_name_is_left_out_and_told_once(key, capsys):
-    variables = Variables({}, [], prefix=b"app/")
-    assert [variables.apply({key: b"1", b"a": value}) for value in (b"1", b"1", b"2")] == [["A"], [], ["A"]]
+    variables = Variables({}, [])
+    assert [variables.apply({b"app/": {key: b"1", b"a": value}}) for value in (b"1", b"1", b"2")] == [["A"], [], ["A"]]
     assert (variables.environ, capsys.readouterr().err.count("is left out")) == ({"A": "2"}, 1)
 
 
@@ -83,20 +117,20 @@ def test_a_key_without_a_usable_name_is_left_out_and_told_once(key, capsys):
     ],
 )
 def test_values_that_no_process_can_get_leave_the_variables_as_they_were(values, problem):
-    variables = Variables({}, [], prefix=b"app/")
-    variables.apply({b"a": b"1"})
+    variables = Variables({}, [])
+    variables.apply({b"app/": {b"a": b"1"}})
     with pytest.raises(CommandFailed, match=problem):
-        variables.apply(values)
+        variables.apply({b"app/": values})
     assert variables.environ == {"A": "1"}
 
 
 def test_the_largest_variables_that_are_accepted_can_start_a_process():
-    variables, values = Variables({}, ["/bin/true"], prefix=b""), {}
+    variables, values = Variables({}, ["/bin/true"]), {}
     for size_bytes in ((128 << 10) - 6, 16384, 2048, 256):
         with pytest.raises(CommandFailed, match="the system allows"):  # noqa: PT012 -- fills the variables
             while True:
                 name = b"%04d" % len(values)
-                variables.apply(values | {name: b"x" * size_bytes})
+                variables.apply({b"app/": values | {name: b"x" * size_bytes}})
                 values[name] = b"x" * size_bytes
     subprocess.run(["/bin/true"], env=variables.environ, check=True)
 
@@ -123,7 +157,6 @@ def test_a_burst_ends_after_a_pause_or_at_its_limit(changes, ends):
     [
         ("--prefix a ls -l", "after `--`: run --prefix PREFIX -- COMMAND"),
         ("--prefix a", "after `--`"),
-        ("--prefix a --prefix=b -- true", "given twice"),
         ("--prefix a --on-change HUP -- true", "a signal needs --dir"),
         ("--prefix a --dir d --on-change KILL -- true", "a signal to handle"),
         ("--prefix a --dir d --allow PATH -- true", "are for variables"),
@@ -133,11 +166,11 @@ def test_a_burst_ends_after_a_pause_or_at_its_limit(changes, ends):
 def test_wrong_options_get_advice(words, advice, capsys):
     with pytest.raises(SystemExit, match="2"):
         parse_arguments(["run", *words.split()], {}, is_plugin=False)
-    assert advice in capsys.readouterr().err.splitlines()[-1]
+    assert advice in capsys.readouterr().err
 
 
 def test_the_plugin_takes_the_same_options_and_the_command_keeps_its_words():
     words = shlex.split("run shop --prefix app --dir d --on-change sigusr1 --pause 2 -- a --prefix -- b")
     arguments = parse_arguments(words, {}, is_plugin=True)
-    assert (arguments.store, arguments.prefix, arguments.program) == ("shop", b"app/", words[-4:])
+    assert (arguments.store, arguments.prefixes, arguments.program) == ("shop", [b"app/"], words[-4:])
     assert (arguments.on_change, arguments.max_pause_seconds) == (signal.SIGUSR1, 20)

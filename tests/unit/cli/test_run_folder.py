@@ -18,7 +18,7 @@ def apply(root, *states):
 
     async def run():
         with contextlib.closing(Folder(root, {})) as folder:
-            return [folder.apply(values) for values in states]
+            return [folder.apply({b"app/": values}) for values in states]
 
     return virtual_time.run(run())
 
@@ -75,9 +75,9 @@ def test_a_reader_sees_one_whole_revision_at_each_step(tmp_path, monkeypatch):
 def test_a_reader_can_finish_the_revision_that_it_has_begun(tmp_path):
     async def run():
         with contextlib.closing(Folder(tmp_path, {})) as folder:
-            folder.apply({b"a": b"1"})
+            folder.apply({b"app/": {b"a": b"1"}})
             begun = (tmp_path / "..data").resolve()
-            folder.apply({b"a": b"2"})
+            folder.apply({b"app/": {b"a": b"2"}})
             assert (begun / "a").read_bytes() == b"1"
             await asyncio.sleep(RETIRED_SECONDS + 1)
             assert not begun.exists()
@@ -124,7 +124,7 @@ def test_a_folder_of_another_run_or_of_kubelet_is_refused(tmp_path):
     with contextlib.closing(Folder(tmp_path, {})) as first:
 
         async def start():
-            first.apply({})
+            first.apply({b"app/": {}})
 
         virtual_time.run(start())
         with pytest.raises(CommandFailed, match="another `slkv run`"):
@@ -139,3 +139,17 @@ def test_a_file_in_place_of_the_folder_is_refused(tmp_path):
     (tmp_path / "app.conf").touch()
     with pytest.raises(CommandFailed, match="is not a folder"):
         apply(tmp_path / "app.conf", {b"a": b"1"})
+
+
+def test_a_replacement_keeps_its_readers_and_spares_a_backup(tmp_path):
+    apply(tmp_path, {b"db/password": b"1", b"old/a": b"1"})
+    (tmp_path / "old/nightly.slkv.gz").write_bytes(b"backup")
+    modes = {tmp_path / "db/password": 0o640, tmp_path / "..data/db": 0o710, tmp_path / "..data": 0o750}
+    owner = (os.geteuid(), os.getegid()) if os.geteuid() else (65534, 65534)
+    for path, mode in modes.items():
+        os.chown(path, *owner)
+        path.chmod(mode)
+    apply(tmp_path, {b"db/password": b"2"})
+    assert read_files(tmp_path) == {"db/password": b"2", "old/nightly.slkv.gz": b"backup"}
+    assert {path: path.stat().st_mode & 0o777 for path in modes} == modes
+    assert {(path.stat().st_uid, path.stat().st_gid) for path in modes} == {owner}

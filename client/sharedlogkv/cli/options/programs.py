@@ -12,10 +12,14 @@ from sharedlogkv.cli.options import scopes
 from sharedlogkv.cli.options.command import Command, Parser, UsageError
 from sharedlogkv.cli.records import Arguments, Handler
 from sharedlogkv.cli.scope import as_folder
+from sharedlogkv.cli.terminal import streams
+from sharedlogkv.cli.terminal.text import unescape_bytes
 from sharedlogkv.inputs.typed import parse_path
 
 LOCK_TTL_SECONDS: Final = 15
+PAUSE_SECONDS: Final = 1
 MAX_PAUSE_FACTOR: Final = 10
+GRACE_SECONDS: Final = 10
 
 _LOCK_RULES: Final = (
     "The command gets the lock's key in SLKV_LOCK_KEY, and the version of that key in SLKV_FENCING_NUMBER. Signals "
@@ -69,13 +73,14 @@ def _finish_lock(arguments: argparse.Namespace, words: Sequence[str]) -> None:
 class RunArguments(Arguments):
     """The arguments of `run`."""
 
-    prefix: bytes
+    prefixes: Sequence[bytes]
     program: Sequence[str]
     folder: Path | None
     on_change: Literal["restart", "none"] | signal.Signals
     pause_seconds: float
     max_pause_seconds: float
     grace_seconds: float
+    has_grace: bool
     allowed: Sequence[str]
     keep_case: bool
     allow_empty: bool
@@ -83,8 +88,10 @@ class RunArguments(Arguments):
 
 
 def _add_run(command: Parser) -> None:
-    summary = "the keys below PREFIX become variables: with app/, the key app/db/host or app/db-host sets DB_HOST"
-    scopes.add_prefix(command, summary=summary, is_required=True)
+    summary = "the keys below PREFIX become variables: with app/, app/db/host sets DB_HOST. Of several, the later wins"
+    command.add_argument("--prefix", type=types.parse_key, required=True, action="append", help=summary)
+    command.suffix_option = "--prefix"
+    command.add_argument("--escaped", action="store_true", help="prefixes have the escapes that `ls` prints")
     _add_program(command, form="run --prefix PREFIX")
     command.epilog = _RUN_RULES
     add = command.add_argument
@@ -97,12 +104,12 @@ def _add_run(command: Parser) -> None:
     summary = "after a change: `restart` the command (default), `none`, or with --dir send it a signal such as HUP"
     add("--on-change", metavar="ACTION", type=_parse_action, default="restart", help=summary)
     duration: dict[str, Any] = {"metavar": "DURATION", "type": types.parse_duration}
-    summary = "act when no key has changed for this time (default: %(default)ss)"
-    add("--pause", dest="pause_seconds", **duration, default=1, help=summary)
+    summary = f"act when no key has changed for this time (default: {PAUSE_SECONDS}s)"
+    add("--pause", dest="pause_seconds", **duration, help=summary)
     summary = f"act after this time even if the changes go on (default: {MAX_PAUSE_FACTOR} times --pause)"
     add("--max-pause", dest="max_pause_seconds", **duration, help=summary)
-    summary = "time between SIGTERM and SIGKILL in a restart (default: %(default)ss)"
-    add("--grace", dest="grace_seconds", **duration, default=10, help=summary)
+    summary = f"time to end after SIGTERM in a restart (default: {GRACE_SECONDS}s), and for children that a stop leaves"
+    add("--grace", dest="grace_seconds", **duration, help=summary)
     summary = (
         "let keys set these variables, as in PORT,'JAVA_*'. Otherwise a key sets no variable that is already set, "
         "and none that steers loaders, interpreters, shells, proxies or TLS, such as PATH and LD_PRELOAD"
@@ -132,15 +139,29 @@ def _parse_names(text: str) -> list[str]:
 
 def _finish_run(arguments: argparse.Namespace, words: Sequence[str]) -> None:
     _find_program(arguments, words, is_required=True)
-    if sum(word.partition("=")[0] == "--prefix" for word in words[: words.index("--")]) > 1:
-        raise UsageError("--prefix is given twice; for two prefixes, let one `slkv run` start another")
     if isinstance(arguments.on_change, signal.Signals) and arguments.folder is None:
         raise UsageError("a signal needs --dir, because the variables of a running process can't change")
     if arguments.folder is not None and (arguments.allowed or arguments.keep_case):
         raise UsageError("--allow and --keep-case are for variables, and with --dir the keys set none")
+    pauses = {"--pause": arguments.pause_seconds, "--max-pause": arguments.max_pause_seconds}
+    for option, seconds in pauses.items():
+        if seconds is not None and arguments.on_change == "none" and arguments.folder is None:
+            streams.warn_unused(option, "--on-change none without --dir follows no change")
+    has_options = any(word.startswith(("--token-", "--cert-", "--key-")) for word in arguments.connection_words)
+    if arguments.pass_credentials and (has_options or arguments.parser.is_plugin):
+        streams.note("warning: --pass-credentials passes only variables, not credentials from options or a Secret")
+    arguments.has_grace = arguments.grace_seconds is not None
+    if not arguments.has_grace:
+        arguments.grace_seconds = GRACE_SECONDS
+    if arguments.pause_seconds is None:
+        arguments.pause_seconds = PAUSE_SECONDS
     if arguments.max_pause_seconds is None:
         arguments.max_pause_seconds = MAX_PAUSE_FACTOR * arguments.pause_seconds
-    arguments.prefix = as_folder(arguments.prefix)
+    try:
+        prefixes = [as_folder(unescape_bytes(each) if arguments.escaped else each) for each in arguments.prefix]
+    except ValueError as error:
+        raise UsageError(f"--escaped: {error}") from error
+    arguments.prefixes = [prefix for at, prefix in enumerate(prefixes, 1) if prefix not in prefixes[at:]]
 
 
 def _add_program(command: Parser, *, form: str, default: str = "") -> None:
@@ -155,6 +176,8 @@ def _find_program(arguments: argparse.Namespace, words: Sequence[str], *, is_req
     is_complete = [word for word in program if word != "--"] == [word for word in arguments.program if word != "--"]
     if not is_complete or (not program and (is_required or "--" in words)):
         raise UsageError(arguments.parser.program_hint)
+    if program and arguments.output == "json" and getattr(arguments, "cron_seconds", None) is None:
+        streams.warn_unused("--output json", "the output is that of the command")
     arguments.program = program
 
 

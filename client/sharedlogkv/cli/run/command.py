@@ -8,7 +8,6 @@ import asyncio
 import contextlib
 import logging
 import math
-import os
 import signal
 from typing import Final
 
@@ -16,21 +15,20 @@ from sharedlogkv.cli.errors import CommandExited, CommandFailed
 from sharedlogkv.cli.options.programs import RunArguments
 from sharedlogkv.cli.run.bursts import Bursts
 from sharedlogkv.cli.run.folder import Folder
+from sharedlogkv.cli.run.inheritance import read_environ
 from sharedlogkv.cli.run.process_group import ProcessGroup
 from sharedlogkv.cli.run.settings import Settings
 from sharedlogkv.cli.run.signal_relay import SignalRelay
 from sharedlogkv.cli.run.variables import Variables, remove_credentials
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import format_count, shorten
-from sharedlogkv.client import Store
+from sharedlogkv.client import Store, StoreError
 
 CHECK_SECONDS: Final = 5.0
 """Interval of the checks that no key triggers. A disk may have room again, or the store may be away."""
 
 RELOAD_SECONDS: Final = 5.0
 """A command that dies of the signal for a change within this time is restarted."""
-
-_RELOAD_SIGNALS: Final = (signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2)
 
 
 async def run_with_settings(store: Store, arguments: RunArguments) -> None:
@@ -41,26 +39,27 @@ async def run_with_settings(store: Store, arguments: RunArguments) -> None:
         CommandExited: the command has ended with a status other than 0.
         Signalled: a signal has arrived while no command ran.
     """
-    relay = SignalRelay(reload_signals=_RELOAD_SIGNALS)
+    relay = SignalRelay(arguments.grace_seconds)
     bursts = Bursts(arguments.pause_seconds, arguments.max_pause_seconds)
     async with contextlib.AsyncExitStack() as stack:
         stack.enter_context(relay.handle_signals())
-        if isinstance(number := arguments.on_change, signal.Signals) and signal.getsignal(number) == signal.SIG_IGN:
-            # As under nohup. The command would inherit this, and a shell can't trap a signal that it finds ignored.
-            stack.callback(signal.signal, number, signal.signal(number, lambda *_: None))
+        if isinstance(arguments.on_change, signal.Signals):
+            relay.inheritance.ignored.discard(arguments.on_change)  # A shell can't trap a signal that nohup ignores.
         following = await stack.enter_async_context(contextlib.AsyncExitStack())
-        mirror = await following.enter_async_context(store.mirror(arguments.prefix, on_change=lambda _: bursts.add()))
+        mirrors = {prefix: store.mirror(prefix, on_change=lambda _: bursts.add()) for prefix in arguments.prefixes}
+        for mirror in mirrors.values():
+            await following.enter_async_context(mirror)
         target = _build_target(arguments)
         if isinstance(target, Folder):
             stack.callback(target.close)
-        settings = Settings(mirror, target, prefix=arguments.prefix, allows_empty=arguments.allow_empty)
-        settings.update()
+        settings = Settings(store, mirrors, target, allows_empty=arguments.allow_empty)
+        await settings.update()
         if not _follows_changes(arguments):
             await following.aclose()
         with streams.hide_log(below=logging.WARNING):  # An outage must not fill the command's log with retries.
             status = await _Supervisor(settings, bursts, relay, arguments).run()
-    if status:
-        raise CommandExited(status)
+        if status:
+            raise CommandExited(status)
 
 
 def _follows_changes(arguments: RunArguments) -> bool:
@@ -68,12 +67,10 @@ def _follows_changes(arguments: RunArguments) -> bool:
 
 
 def _build_target(arguments: RunArguments) -> Folder | Variables:
-    inherited = dict(os.environ) if arguments.pass_credentials else remove_credentials(os.environ)
+    inherited = read_environ() if arguments.pass_credentials else remove_credentials(read_environ())
     if arguments.folder is not None:
         return Folder(arguments.folder, inherited)
-    return Variables(
-        inherited, arguments.program, prefix=arguments.prefix, allowed=arguments.allowed, keeps_case=arguments.keep_case
-    )
+    return Variables(inherited, arguments.program, allowed=arguments.allowed, keeps_case=arguments.keep_case)
 
 
 class _Supervisor:
@@ -87,12 +84,11 @@ class _Supervisor:
 
     async def run(self) -> int:
         """Return the exit status of the last command."""
-        grace_seconds = self._arguments.grace_seconds
         while True:
             with self._relay.start(self._arguments.program, self._settings.target.environ) as command:
                 if not await self._needs_restart(command):
-                    return await self._relay.wait(command, grace_seconds)
-                await command.end(grace_seconds)
+                    return await self._relay.wait(command, is_patient=not self._arguments.has_grace)
+                await command.end(self._arguments.grace_seconds)
                 if self._relay.is_stopping:
                     return await command.wait()
 
@@ -122,7 +118,7 @@ class _Supervisor:
         while True:
             is_due = await self._bursts.wait(CHECK_SECONDS) or self._problem or self._settings.has_new_rights
             self._settings.note_staleness()
-            if not is_due or self._relay.is_stopping or not (change := self._update()):
+            if not is_due or not (change := await self._update()):
                 continue
             if action == "restart":
                 streams.note(f"{change}; restarting the command")
@@ -131,14 +127,16 @@ class _Supervisor:
                 streams.note(change)
             else:
                 streams.note(f"{change}; sending {action.name}")
-                command.signal_command(action)
+                command.signal_topmost(action)
                 self._signalled_at = asyncio.get_running_loop().time()
 
-    def _update(self) -> str:
+    async def _update(self) -> str:
         """Apply the present keys if they are usable. Return the words for the change, or an empty text without one."""
         try:
-            names = self._settings.update()
-        except CommandFailed as error:
+            if self._relay.is_stopping:
+                raise CommandFailed("a signal has asked it to end")
+            names = await self._settings.update()
+        except (CommandFailed, StoreError) as error:
             if str(error) != self._problem:
                 streams.note(f"the command keeps its settings: {error}")
             self._problem = str(error)

@@ -21,7 +21,9 @@ from pathlib import Path
 from typing import Final
 
 from sharedlogkv.cli.errors import CommandFailed
-from sharedlogkv.cli.run.settings import list_changed
+from sharedlogkv.cli.files.replacement import copy_access
+from sharedlogkv.cli.run.settings import Layers, list_changed
+from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.transfer.folders.writer import FolderWriter
 
 RETIRED_SECONDS: Final = 5.0
@@ -33,7 +35,7 @@ _OWN_LINK: Final = re.compile(r"(\.\./)*\.\.data/")
 
 
 class Folder:
-    """See `settings.Target`. Only its owner can open a folder that is new. The files' modes follow the umask."""
+    """See `settings.Target`. Only its owner can open a folder that is new. The modes of new files follow the umask."""
 
     def __init__(self, path: Path, environ: Mapping[str, str]) -> None:
         self.environ = environ
@@ -45,8 +47,9 @@ class Folder:
         self._own_subfolders: set[Path] = set()
         self._retired: set[Path] = set()
 
-    def apply(self, values: Mapping[bytes, bytes]) -> list[str]:
+    def apply(self, layers: Layers) -> list[str]:
         """See `settings.Target`."""
+        values = {name: value for layer in layers.values() for name, value in layer.items()}
         if self._is_complete and values == self._values:
             return []
         try:
@@ -88,9 +91,7 @@ class Folder:
         before, pending = set(self._links), generation.with_name(f"{generation.name}.link")
         generation.mkdir()
         try:
-            writer = FolderWriter(generation, file_mode=0o666, folder_mode=0o777)
-            files = (file for name in sorted(values, reverse=True) for file in writer.add(name, values[name]))
-            paths = {Path(os.fsdecode(file)) for file in files}
+            paths = self._fill(generation, values)
             blocked = {path for path in sorted(paths) if self._is_blocked(path)}
             for path in paths - blocked:
                 self._link(path)
@@ -108,6 +109,22 @@ class Folder:
         for other in set(self._root.glob(f"{_GENERATION}*")) - {generation} - self._retired:
             self._retired.add(other)
             asyncio.get_running_loop().call_later(RETIRED_SECONDS, self._remove, other)
+
+    def _fill(self, generation: Path, values: Mapping[bytes, bytes]) -> set[Path]:
+        """Write the files, and return their relative paths. Each has the readers of the file that it replaces."""
+        mode = generation.stat().st_mode
+        generation.chmod(mode & ~0o077)  # until each file has its own mode
+        writer = FolderWriter(generation, file_mode=0o666, folder_mode=0o777)
+        files = (file for name in sorted(values, reverse=True) for file in writer.add(name, values[name]))
+        paths = {Path(os.fsdecode(file)) for file in files}
+        for new in [*generation.rglob("*"), generation]:
+            old = self._root / _DATA / (path := new.relative_to(generation))
+            if old.exists() and old.is_dir() == new.is_dir():
+                if not copy_access(old, new):
+                    streams.note(f"warning: {self._root / path} can't keep its owner or group; check who may read it")
+            elif new == generation:
+                generation.chmod(mode)
+        return paths
 
     def _is_blocked(self, path: Path) -> bool:
         """Return True if links of the present generation are in the way, because a file becomes a folder or back.

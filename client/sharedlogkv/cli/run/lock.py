@@ -13,6 +13,7 @@ from typing import Final
 from sharedlogkv.cli.errors import CommandExited, CommandFailed, ExitStatus
 from sharedlogkv.cli.options.programs import LockArguments
 from sharedlogkv.cli.run.cron import claim_run
+from sharedlogkv.cli.run.inheritance import read_environ
 from sharedlogkv.cli.run.signal_relay import SignalRelay
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import escape_bytes, shorten
@@ -24,7 +25,7 @@ GRACE_FRACTION: Final = (1 - TRUSTED_FRACTION) / 2
 """Fraction of the TTL between SIGTERM and SIGKILL. It is half of the time until the lease can expire."""
 
 STOP_SECONDS: Final = 5.0
-"""The children of a stopped command get SIGTERM after this time, and SIGKILL after twice this time."""
+"""The grace time for the children of a stopped command."""
 
 QUIET_WAIT_SECONDS: Final = 1.0
 """After this time in the queue, a terminal is told who holds the lock."""
@@ -37,7 +38,7 @@ async def run_with_lock(store: Store, arguments: LockArguments) -> None:
         CommandExited: the command has ended with a status other than 0.
         Signalled: a signal has arrived while no command ran.
     """
-    relay = SignalRelay()
+    relay = SignalRelay(STOP_SECONDS, holds_lock=True)
     is_mailed = arguments.cron_seconds is not None and not sys.stderr.isatty()  # cron mails any output
     with relay.handle_signals(), streams.hide_log(below=logging.ERROR if is_mailed else logging.NOTSET):
         try:
@@ -49,8 +50,8 @@ async def run_with_lock(store: Store, arguments: LockArguments) -> None:
             if arguments.cron_seconds is None:
                 raise CommandFailed(f"{problem}, and was not acquired in time", ExitStatus.LOCK_TIMEOUT) from error
             status = _skip(problem, arguments)
-    if status:
-        raise CommandExited(status)
+        if status:
+            raise CommandExited(status)
 
 
 async def _hold(store: Store, arguments: LockArguments, relay: SignalRelay) -> int:
@@ -107,12 +108,13 @@ def _announce(lock: HeldLock, arguments: LockArguments) -> None:
 
 
 async def _run_command(lock: HeldLock, arguments: LockArguments, relay: SignalRelay) -> int:
-    environ = {**os.environ, "SLKV_FENCING_NUMBER": str(lock.fencing_number)}
+    environ = {**read_environ(), "SLKV_FENCING_NUMBER": str(lock.fencing_number)}
     if "\0" not in lock.key:  # A variable can't contain a zero byte.
         environ["SLKV_LOCK_KEY"] = lock.key
     with relay.start(arguments.program, environ) as command:
         try:
-            return await relay.wait(command, STOP_SECONDS)
+            return await relay.wait(command)
         except asyncio.CancelledError:  # The lock is lost.
-            await command.end(lock.lease.ttl_seconds * GRACE_FRACTION)
+            seconds = lock.lease.ttl_seconds * GRACE_FRACTION
+            await command.end(seconds / 2, last_seconds=seconds / 2)
             raise

@@ -4,15 +4,15 @@
 |---|---|
 | has a protected name, or one that is already set, and is not allowed | it is left out, with a note |
 | has a name that is empty or not printable ASCII | it is left out, with a note |
-| shares its variable with a key of another value | all keys are refused |
+| shares its variable with a key of a later prefix | the later key wins |
+| shares its variable with a key of the same prefix and another value | all keys are refused |
 | has a zero byte, or is too large for execve(2) | all keys are refused |
 
-A key of the first two kinds never reaches the command. To leave out one of the others would take a setting away.
+A key of the first two kinds never reaches the command. To leave out one of the last two would take a setting away.
 """
 
 import fnmatch
 import os
-import re
 import sys
 from collections.abc import Mapping, Sequence
 from typing import Final
@@ -20,9 +20,10 @@ from typing import Final
 from sharedlogkv.cli.errors import CommandFailed
 from sharedlogkv.cli.excerpts import format_visibly
 from sharedlogkv.cli.run.protected_names import explain_protection
-from sharedlogkv.cli.run.settings import list_changed
+from sharedlogkv.cli.run.settings import Layers, list_changed
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import format_size
+from sharedlogkv.cli.variable_forms import to_variable_name, to_variable_value
 
 _CREDENTIALS: Final = ("SLKV_TOKEN", "SLKV_TOKEN_FILE", "SLKV_CERT_FILE", "SLKV_KEY_FILE")
 
@@ -34,9 +35,6 @@ _TOTAL_LIMIT_BYTES: Final = 6 << 20
 
 _RESERVED_BYTES: Final = 8 << 10
 """For the path of the program, and for the interpreter of a script."""
-
-_ONE_LINE: Final = re.compile(rb"([^\r\n]*)\r?\n")
-"""A value as an editor or `echo` saves it. Its line break is no part of the setting, as in `$(cat FILE)`."""
 
 _POINTER_BYTES: Final = 8
 _USE_FILES: Final = "--dir gives keys as files"
@@ -53,7 +51,6 @@ class Variables:
     Args:
         inherited: the command's environment without the keys.
         program: the command's words, which count for the system's limit.
-        prefix: for messages.
         allowed: patterns of the protected or inherited names that keys may set.
         keeps_case: do not turn names into upper case.
     """
@@ -63,42 +60,41 @@ class Variables:
         inherited: Mapping[str, str],
         program: Sequence[str],
         *,
-        prefix: bytes,
         allowed: Sequence[str] = (),
         keeps_case: bool = False,
     ) -> None:
         self.environ = self._inherited = inherited
         self._program = program
-        self._prefix = prefix
         self._allowed = allowed
         self._keeps_case = keeps_case
         self._notes: list[str] = []
 
-    def apply(self, values: Mapping[bytes, bytes]) -> list[str]:
+    def apply(self, layers: Layers) -> list[str]:
         """See `settings.Target`."""
         environ = dict(self._inherited)
-        values = {key: line[1] if (line := _ONE_LINE.fullmatch(value)) else value for key, value in values.items()}
-        for name, key in self._choose_keys(values).items():
-            self._check_value(name, key, values[key])
-            environ[name] = os.fsdecode(values[key])
+        for name, (key, value) in self._choose_keys(layers).items():
+            self._check_value(name, key, value)
+            environ[name] = os.fsdecode(value)
         self._check_size(environ)
         before, self.environ = self.environ, environ
         return list_changed(_encode(before), _encode(environ))
 
-    def _choose_keys(self, values: Mapping[bytes, bytes]) -> dict[str, bytes]:
-        """Return the key for each variable, and tell which keys are newly left out."""
-        keys, notes = dict[str, bytes](), list[str]()
-        for key in sorted(values):
-            name = re.sub(rb"\W", b"_", key if self._keeps_case else key.upper()).decode()
-            if not re.fullmatch(rb"[ -~]+", key):
-                notes.append(
-                    f"{self._quote(key)} is left out: a variable needs a name in printable ASCII; {_USE_FILES}"
-                )
-            elif reason := self._explain_refusal(name, values[key]):
-                notes.append(f"{self._quote(key)} is left out: {name} {reason}; to set it, pass --allow {name}")
-            elif values[keys.setdefault(name, key)] != values[key]:
-                both = f"{self._quote(keys[name])} and {self._quote(key)}"
-                raise CommandFailed(f"{both} both set {name}, to different values; delete or rename one of them")
+    def _choose_keys(self, layers: Layers) -> dict[str, tuple[str, bytes]]:
+        """Return the quoted key and the value for each variable, and tell which keys are newly left out."""
+        keys, notes = dict[str, tuple[str, bytes]](), list[str]()
+        for prefix, values in reversed(list(layers.items())):
+            overridden = set(keys)
+            for rest in sorted(values):
+                key, value = f"'{format_visibly(prefix + rest)}'", to_variable_value(values[rest])
+                if (name := to_variable_name(rest, keeps_case=self._keeps_case)) is None:
+                    notes.append(f"{key} is left out: a variable needs a name in printable ASCII; {_USE_FILES}")
+                elif name in overridden:
+                    continue
+                elif reason := self._explain_refusal(name, value):
+                    notes.append(f"{key} is left out: {name} {reason}; to set it, pass --allow {name}")
+                elif keys.setdefault(name, (key, value))[1] != value:
+                    both = f"{keys[name][0]} and {key}"
+                    raise CommandFailed(f"{both} both set {name}, to different values; delete or rename one of them")
         for note in sorted(set(notes).difference(self._notes)):
             streams.note(note)
         self._notes = notes
@@ -109,13 +105,13 @@ class Variables:
             return None
         if any(fnmatch.fnmatchcase(name.upper(), pattern.upper()) for pattern in self._allowed):
             return None
-        return explain_protection(name) or ("is already set" if name in self._inherited else None)
+        return explain_protection(name, value) or ("is already set" if name in self._inherited else None)
 
-    def _check_value(self, name: str, key: bytes, value: bytes) -> None:
+    def _check_value(self, name: str, key: str, value: bytes) -> None:
         if b"\0" in value:
-            raise CommandFailed(f"the value of {self._quote(key)} has a zero byte, which no variable can; {_USE_FILES}")
+            raise CommandFailed(f"the value of {key} has a zero byte, which no variable can; {_USE_FILES}")
         if len(name) + len(value) + 2 > _VARIABLE_LIMIT_BYTES and sys.platform == "linux":
-            problem = f"{self._quote(key)} has {len(value):,} bytes, and a variable with its name must be below 128Ki"
+            problem = f"{key} has {len(value):,} bytes, and a variable with its name must be below 128Ki"
             raise CommandFailed(f"{problem}; {_USE_FILES}")
 
     def _check_size(self, environ: Mapping[str, str]) -> None:
@@ -125,9 +121,6 @@ class Variables:
         if size_bytes > limit_bytes:
             problem = f"the variables need {format_size(size_bytes)}, and the system allows {format_size(limit_bytes)}"
             raise CommandFailed(f"{problem}; choose a narrower prefix; {_USE_FILES}")
-
-    def _quote(self, key: bytes) -> str:
-        return f"'{format_visibly(self._prefix + key)}'"
 
 
 def _encode(environ: Mapping[str, str]) -> dict[bytes, bytes]:
