@@ -1,5 +1,6 @@
 """The keys that a command is about: one key, or all keys with a prefix."""
 
+from collections.abc import Iterable
 from typing import Final, NamedTuple
 
 from sharedlogkv.cli.excerpts import format_visibly
@@ -37,6 +38,17 @@ class Scope(NamedTuple):
         name = format_visibly(self.name)
         statement = f"no key {'begins with' if self.is_prefix else 'is named'} '{name}'" if name else "there is no key"
         return " ".join(filter(None, (statement, when))) + (self.suggest() or ("" if self.is_prefix else _ADD_PREFIX))
+
+    def describe_spread(self, keys: Iterable[bytes]) -> str | None:
+        """Return a warning if a prefix such as `app` looks like one folder, but some of `keys` are in `app-prod/`."""
+        folder, stray, has_folders = as_folder(self.name), None, False
+        for key in keys if folder != self.name else ():
+            stray = stray or (None if key.startswith(folder) else key)
+            has_folders = has_folders or b"/" in key[len(self.name) :]
+            if stray and has_folders:
+                name = format_visibly(self.name)
+                return f"the prefix '{name}' also covers '{format_visibly(stray)}'; for one folder, write '{name}/'"
+        return None
 
     def suggest(self) -> str:
         """Return a hint for a name that matches no key, beginning with `; `. It is empty if the name looks right."""

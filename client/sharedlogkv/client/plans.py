@@ -1,10 +1,15 @@
 """The requests with which `slkv` checks and writes a plan, beyond those of the public client."""
 
+import json
+from collections.abc import Sequence
+from typing import Self
+
 from sharedlogkv.client.errors import LeaseNotFound, Refused, Unsupported
 from sharedlogkv.client.keepalives import lease_path
 from sharedlogkv.client.messages import Request, percent_encode
 from sharedlogkv.client.model import Item, Json
 from sharedlogkv.client.store import Store
+from sharedlogkv.client.transactions import Compare, Operation, build_transaction
 
 
 async def ask_rights(store: Store) -> Json | None:
@@ -25,9 +30,26 @@ async def ask_lease(store: Store, lease: str) -> Json | None:
         return None
 
 
-async def replace_item(store: Store, before: Item | None, after: Item, ttl_seconds: int | None) -> int:
-    """Write without a transaction, whose JSON has no room for the largest values of etcd's API. Return the version."""
-    condition = {"If-None-Match": "*"} if before is None else {"If-Match": f'"{before.version}"'}
-    query, headers = {"lease": after.lease, "ttl": ttl_seconds}, {**condition, "SLKV-Value-Limit": "etcd"}
-    request = Request("PUT", f"/v1/kv/{percent_encode(after.key)}", query, headers, after.value)
-    return (await store.transport.call(request.with_idempotency_key())).version
+class PreparedWrite:
+    """A write that the store carries out once, however often it is sent. So a repetition tells its outcome."""
+
+    def __init__(self, request: Request) -> None:
+        self._request = request.with_idempotency_key()
+
+    @classmethod
+    def of_transaction(cls, conditions: Sequence[Compare], operations: Sequence[Operation]) -> Self:
+        """Return a transaction."""
+        body = json.dumps(build_transaction(conditions, operations, None), ensure_ascii=False, separators=(",", ":"))
+        return cls(Request("POST", "/v1/txn", {}, {"Content-Type": "application/json"}, body.encode()))
+
+    @classmethod
+    def of_item(cls, before: Item | None, after: Item, ttl_seconds: int | None) -> Self:
+        """Return a plain put. The JSON of a transaction has no room for the largest values of etcd's API."""
+        condition = {"If-None-Match": "*"} if before is None else {"If-Match": f'"{before.version}"'}
+        query, headers = {"lease": after.lease, "ttl": ttl_seconds}, {**condition, "SLKV-Value-Limit": "etcd"}
+        return cls(Request("PUT", f"/v1/kv/{percent_encode(after.key)}", query, headers, after.value))
+
+    async def send(self, store: Store) -> int:
+        """Return the write's revision. Raises the errors of the client."""
+        answer = await store.transport.call(self._request)
+        return answer.version if self._request.method == "PUT" else int(answer.json()["revision"])

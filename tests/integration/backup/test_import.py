@@ -14,7 +14,8 @@ from sharedlogkv.cli.arguments import parse_arguments
 from sharedlogkv.cli.errors import ExitStatus
 from sharedlogkv.cli.plans import execution
 from sharedlogkv.cli.scope import Scope
-from sharedlogkv.client import Put
+from sharedlogkv.client import OutcomeUnknown, Put
+from sharedlogkv.client.plans import PreparedWrite
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.support.replica.access import build_policy, build_user, token_of
 from tests.support.replica.cli import build_environ
@@ -83,7 +84,7 @@ def test_an_import_writes_only_what_differs_at_one_revision_and_names_its_undo(s
     again = slkv(url, *words, "--prune", "-o", "json").json()
     assert (again["written"], again["keys"], again["planRevision"], again["revision"]) == (0, 3, revision + 1, None)
 
-    assert done.output.endswith(f"slkv undo --prefix config/ --to {revision}\n")
+    assert done.output.endswith(f"slkv undo --prefix config/ --revision {revision + 1}\n")
     assert slkv(url, *shlex.split(done.output.rpartition("slkv ")[2]), "-y").status == 0
     assert read_values(url) == before
 
@@ -109,7 +110,7 @@ def test_the_named_undo_goes_to_the_store_of_the_options_with_their_token(start_
 
 def test_the_undo_of_the_plugin_names_the_store_and_its_namespace():
     arguments = parse_arguments(["import", "settings", ".", "--all", "-n", "shop", "--as", "ci"], {}, is_plugin=True)
-    command = execution.format_undo(arguments, Scope(b"", is_prefix=True), 7)
+    command = execution.format_undo(arguments, Scope(b"", is_prefix=True), "--to", "7")
     assert command == "kubectl slkv undo settings --namespace=shop --as=ci --all --to 7"
 
 
@@ -160,14 +161,105 @@ def test_the_plan_says_truly_whether_it_is_atomic(start_store, slkv, save, count
     assert read_values(url) == files
 
 
-def test_a_large_import_leaves_out_only_the_key_that_has_changed(start_store, slkv, save, meanwhile):
+@pytest.mark.parametrize("key", ["p/new17", "p/same0000199", "p/unseen"])
+@pytest.mark.parametrize("count", [18, 130])
+def test_an_import_of_any_size_writes_nothing_after_a_conflict_during_its_question(
+    start_store, slkv, save, meanwhile, count, key
+):
     url = start_store().url
+    fill(url, 200, prefix="p/same")
+    before = read_values(url)
+    files = {name[2:]: value for name, value in before.items()} | {f"new{number}": b"" for number in range(count)}
+    meanwhile(url, lambda store: store.put(key, "theirs"))
+    result = slkv(url, "import", save(files), "--prefix=p", "--prune")
+    assert (result.status, read_values(url)) == (ExitStatus.CONDITION_FAILED, before | {key: b"theirs"})
+    assert f"nothing was written, because somebody has changed the key '{key}'" in result.notes
+
+
+@pytest.fixture
+def before_writes(monkeypatch):
+    """Takes the keys that another client writes, one before each write of a plan."""
+
+    def insert(*keys):
+        async def send_later(write, store):
+            if key := next(rest, None):
+                await store.put(key, "theirs")
+            return await send(write, store)
+
+        rest, send = iter(keys), PreparedWrite.send
+        monkeypatch.setattr(PreparedWrite, "send", send_later)
+
+    return insert
+
+
+def take_back(slkv, url, text):
+    return slkv(url, *shlex.split(re.search(r"slkv (undo [^`\n]*)", text)[1]), "-y")
+
+
+def test_a_large_import_leaves_out_a_key_that_changes_on_its_way_and_then_deletes_nothing(
+    start_store, slkv, save, before_writes
+):
+    url = start_store().url
+    put(url, {"old": b"1"})
     files = {str(number): b"ours" for number in range(130)}
-    meanwhile(url, lambda store: store.put("17", "theirs"))
-    result = slkv(url, "import", save(files), "--all")
-    assert (result.status, read_values(url)) == (ExitStatus.CONDITION_FAILED, files | {"17": b"theirs"})
+    before_writes("17")
+    result = slkv(url, "import", save(files), "--all", "--prune", "-y")
+    assert (result.status, read_values(url)) == (ExitStatus.CONDITION_FAILED, files | {"17": b"theirs", "old": b"1"})
     assert "left out '17'" in result.notes
     assert "Wrote 129 keys" in result.output
+
+
+@pytest.mark.parametrize(("rivals", "status", "left"), [(1, 0, []), (9, ExitStatus.CONDITION_FAILED, ["3"])])
+def test_an_import_that_lands_beside_a_new_key_plans_again_a_few_times(
+    start_store, slkv, save, before_writes, rivals, status, left
+):
+    url = start_store().url
+    before_writes(*map(str, range(rivals)))
+    result = slkv(url, "import", save({"a": b"1"}), "--all", "--prune", "-y")
+    assert (result.status, list(read_values(url))) == (status, [*left, "a"])
+
+
+def test_the_way_back_of_a_large_import_and_of_its_undo_spare_other_writes(start_store, slkv, save, before_writes):
+    url = start_store().url
+    before_writes("x", None, None, None, "y")
+    result = slkv(url, "import", save({str(number): b"" for number in range(520)}), "--all", "-y", "-o", "json")
+    put(url, {"z": b"theirs", "7": b"theirs"})
+    imported, undone = read_values(url), take_back(slkv, url, result.json()["undoCommand"])
+    assert (undone.status, read_values(url)) == (0, dict.fromkeys("7xyz", b"theirs"))
+    assert (take_back(slkv, url, undone.output).status, read_values(url)) == (0, imported)
+
+
+def test_the_way_back_includes_a_write_whose_answer_was_lost(start_store, slkv, save, monkeypatch):
+    async def lose_answer(write, store):
+        monkeypatch.undo()
+        await write.send(store)
+        await store.put("later", "theirs")
+        raise OutcomeUnknown("no answer")
+
+    url = start_store().url
+    monkeypatch.setattr(PreparedWrite, "send", lose_answer)
+    result = slkv(url, "import", save({str(number): b"" for number in range(130)}), "--all", "-y")
+    assert "may be incomplete" in result.notes
+    assert (take_back(slkv, url, result.notes).status, read_values(url)) == (0, {"later": b"theirs"})
+
+
+def test_a_plan_that_deletes_most_keys_warns_and_an_option_refuses_it(start_store, slkv, save):
+    url = start_store().url
+    fill(url, 3)
+    words = "import", save({"message": b"404"}), "--prefix=key", "--prune", "-y"
+    assert (slkv(url, *words, "--max-deletions=2").status, len(read_values(url))) == (ExitStatus.CONDITION_FAILED, 3)
+    assert "deletes most keys, 3 of 3" in slkv(url, *words[:-1], "--dry-run").notes
+    assert (slkv(url, *words, "--max-deletions=3").status, len(read_values(url))) == (0, 1)
+
+
+def test_neither_the_plan_of_a_secret_nor_its_way_back_shows_a_value(start_store, slkv, save):
+    url = start_store().url
+    put(url, {"p/password": b"hunter1"})
+    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s"}, "data": {"password": "aHVudGVyMg=="}}
+    result = slkv(url, "import", save({"s.json": json.dumps(secret).encode()}) / "s.json", "--prefix=p", "-y")
+    assert read_values(url) == {"p/password": b"hunter2"}
+    assert "hunter" not in str((result, take_back(slkv, url, result.output)))
+    assert read_values(url) == {"p/password": b"hunter1"}
 
 
 @pytest.mark.parametrize(("count", "theirs"), [(3, 3), (3, 1), (130, 100)])

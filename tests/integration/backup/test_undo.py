@@ -5,6 +5,7 @@ import json
 import os
 import pty
 import re
+import signal
 import subprocess
 import urllib.request
 from base64 import b64decode, b64encode
@@ -13,13 +14,16 @@ from datetime import datetime
 
 import pytest
 
-from sharedlogkv.cli.errors import ExitStatus
+from sharedlogkv.cli.errors import ExitStatus, Signalled
 from sharedlogkv.cli.past.differences import Difference
+from sharedlogkv.cli.plans import receipt
 from sharedlogkv.cli.plans.plan import Plan
+from sharedlogkv.cli.plans.receipt import Receipt
 from sharedlogkv.cli.plans.writes import Writer
+from sharedlogkv.cli.terminal.signals import raise_signalled
 from sharedlogkv.client import NO_VERSION, Item
+from sharedlogkv.client.plans import PreparedWrite
 from sharedlogkv_replica.core.writes.transactions import RaiseRevision, Transaction
-from tests.support.log.memory import Fault
 from tests.support.replica.access import build_policy, build_user, token_of
 from tests.support.replica.cli import build_environ
 from tests.support.replica.contents import fill, read_values, take_moment, with_store
@@ -149,16 +153,17 @@ def test_an_undo_takes_back_an_overwrite_with_a_ttl_and_names_the_keys_that_may_
     url = start_store().url
     revision, lease = with_store(url, change_leased_keys)
     result = slkv(url, "undo", "--all", "--to", revision, "--yes", "-o", "json")
-    left_out = {"deleted": "was-leased", "expired": "lease-ended", "own ttl": "was-leased"}
+    left_out = {"expired": "lease-ended", "own ttl": "was-leased"}
     left_out |= dict.fromkeys(("registered", "simple lock", "taken"), "leased")
     assert read_left_out(result) == left_out
-    assert (result.json()["written"], result.json()["leased"]) == (2, 6)
+    assert (result.json()["written"], result.json()["leased"]) == (3, 5)
+    assert "if this was a released lock, it is held again" in result.notes
     items = read_items(url)
     assert [(items[key].value, items[key].lease) for key in ("lasting", "same lease")] == [
         (b"old", None),
         (b"old", lease),
     ]
-    assert items.keys() == {"lasting", "same lease", "registered", "simple lock", "taken"}
+    assert items.keys() == {"deleted", "lasting", "same lease", "registered", "simple lock", "taken"}
     output = slkv(url, "undo", "--all", "--to", revision).output
     assert "Nothing to undo" not in output
     assert [line[2:].split("   left out: ")[0] for line in output.splitlines() if line[0] == "!"] == list(left_out)
@@ -263,7 +268,7 @@ def test_a_foreign_record_that_has_no_version_in_the_plan_is_taken_back(start_st
     async def plan_and_write(store):
         with Plan() as plan:
             plan.add(write)
-            await Writer(store, plan, limit_bytes=None).write_in_parts()
+            await Writer(store, plan, Receipt(store), limit_bytes=None).write(stops_early=False, has_waited=False)
 
     with_store(url, plan_and_write)
     assert read_values(url) == {"key/0000000": b"old"}
@@ -300,36 +305,66 @@ def test_a_prefix_without_keys_and_swapped_moments_are_pointed_out(start_store, 
     assert slkv(url, "diff", "--prefix=app/rew", "--from", first).notes.count("slkv: ") == 1
 
 
-def test_an_undo_to_a_store_without_keys_needs_an_option_but_a_new_prefix_does_not(start_store, slkv):
+def test_an_undo_to_a_store_without_keys_warns_and_only_a_moment_before_the_store_needs_an_option(start_store, slkv):
     url = start_store().url
-    moment, revision = take_moment(), fill(url, 2)
-    fill(url, 2, prefix="new/")
+    moment = take_moment()
     for words in (("--all", "--to", moment), ("--all", "--to", 1), ("--prefix=key/", "--to", 0)):
+        fill(url, 2)
         result = slkv(url, "undo", *words, "--yes")
-        assert (result.status, len(read_values(url))) == (ExitStatus.CONDITION_FAILED, 4)
-        assert "--allow-empty" in result.notes
-    assert "None of these keys existed" in slkv(url, "undo", "--prefix=new/", "--to", revision, "--yes").output
+        assert (result.status, read_values(url)) == (0, {})
+        assert "None of these keys existed" in result.output
+    assert "a number alone is a revision" in result.notes
+    fill(url, 2)
+    assert slkv(url, "undo", "--all", "--to=2001-01-01T00:00:00Z", "--yes").status != 0
     assert len(read_values(url)) == 2
-    assert slkv(url, "undo", "--all", "--to", moment, "--yes", "--allow-empty").status == 0
-    assert read_values(url) == {}
+    assert (slkv(url, "undo", "--all", "--to", moment, "--yes", "--allow-empty").status, read_values(url)) == (0, {})
 
 
-def test_an_interrupted_undo_names_the_revision_before_it(start_store):
-    url, service = start_store()
+def test_a_left_out_key_fails_an_undo_that_names_it_or_its_revision(start_store, slkv):
+    url = start_store().url
+    first, last = (with_store(url, lambda store, each=each: store.put("a", each, ttl_seconds=600)) for each in "12")
+    for words in (("a",), ("a", "--to", first.revision), ("--revision", last.revision), ("--revision", first.revision)):
+        assert [slkv(url, "undo", *words, option).status for option in ("-y", "--dry-run")] == [4, 0]
+    assert slkv(url, "undo", "--all", "--to", first.revision, "-y").status == 0
+
+
+def test_a_prefix_that_reaches_into_another_folder_gets_a_warning(start_store, slkv):
+    url = start_store().url
+    fill(url, 1, prefix="app/"), fill(url, 1, prefix="app-prod/")
+    assert "also covers 'app-prod/0000000'" in slkv(url, "undo", "--prefix=app", "--to=1").notes
+    for prefix in ("app/", "app-", "app-prod", "app/00"):
+        assert "also covers" not in slkv(url, "undo", "--prefix", prefix, "--to=1").notes
+
+
+def test_after_the_same_value_twice_an_undo_names_the_way_to_the_value_before(start_store, slkv):
+    url = start_store().url
+    for value in ("first", "good", "bad", "bad", "bad"):
+        fill(url, 1, value=value)
+    words = slkv(url, "undo", "key/0000000").output.partition("For the value before: slkv ")[2].split()
+    assert (slkv(url, *words, "-y").status, read_values(url)) == (0, {"key/0000000": b"good"})
+
+
+@pytest.mark.parametrize("answers", [True, False])
+def test_an_interrupted_undo_names_the_revision_of_its_write_or_its_doubt(
+    start_store, slkv, monkeypatch, capfd, answers
+):
+    async def hang(*_):
+        await asyncio.Event().wait()
+
+    async def interrupt(write, store):
+        await send(write, store)
+        monkeypatch.setattr(PreparedWrite, "send", send if answers else hang)
+        asyncio.get_running_loop().call_soon(raise_signalled, signal.SIGTERM)
+        await hang()
+
+    url, send = start_store().url, PreparedWrite.send
     revision, last = fill(url, 1, value="old"), fill(url, 1, value="new")
-    keyboard, terminal = pty.openpty()
-    words, pipe = ["slkv", "undo", "--all", f"--to={revision}"], subprocess.PIPE
-    with subprocess.Popen(words, env=build_environ(SLKV_URL=url), stdin=terminal, stdout=pipe, stderr=pipe) as process:
-        next(line for line in process.stdout if line.startswith(b"Keys:"))
-        service.broker.fault = Fault.UNREACHABLE
-        os.write(keyboard, b"y\n")
-        next(line for line in process.stderr if b"writing" in line)
-        process.terminate()
-        _, notes = process.communicate(timeout=60)
-    service.broker.fault = None
-    os.close(keyboard)
-    os.close(terminal)
-    assert f"return to the state before it with `slkv undo --all --to {last}`" in notes.decode()
+    monkeypatch.setattr(PreparedWrite, "send", interrupt)
+    monkeypatch.setattr(receipt, "SETTLE_SECONDS", 60 if answers else 0.01)
+    with pytest.raises(Signalled):
+        slkv(url, "undo", "--all", "--to", revision, "--yes")
+    command = f"`slkv undo --all --revision {last + 1}`" if answers else f"`history --from {last}`"
+    assert command in capfd.readouterr().err
 
 
 def test_values_of_the_largest_size_come_back(start_store, slkv):

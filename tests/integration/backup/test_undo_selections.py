@@ -158,7 +158,19 @@ def test_a_change_whose_predecessor_is_compacted_is_refused_and_not_taken_for_a_
 
 
 @pytest.mark.parametrize(
-    "words", ["", "--to 5", "--all", "--prefix p", "a --all", "--user ada", "--user= --to 5", "--revision 5 --to 4"]
+    "words",
+    [
+        "",
+        "--revision 9..5",
+        "--revision 5..",
+        "--to 5",
+        "--all",
+        "--prefix p",
+        "a --all",
+        "--user ada",
+        "--user= --to 5",
+        "--revision 5 --to 4",
+    ],
 )
 def test_an_unclear_selection_is_refused(slkv, words):
     with pytest.raises(SystemExit, match="2"):

@@ -2,6 +2,7 @@
 
 import argparse
 from collections.abc import Sequence
+from datetime import datetime
 from typing import Final
 
 from sharedlogkv.cli import argument_types as types
@@ -10,6 +11,7 @@ from sharedlogkv.cli.options.command import Command, Parser, UsageError
 from sharedlogkv.cli.options.scopes import POINT, POINT_FORMS
 from sharedlogkv.cli.points import Point
 from sharedlogkv.cli.records import Arguments, Handler
+from sharedlogkv.cli.revisions import Revisions, parse_revisions
 from sharedlogkv.cli.scope import Scope
 
 
@@ -20,10 +22,13 @@ class PlanArguments(Arguments):
     yes: bool
     dry_run: bool
     with_leases: bool
+    max_deletions: int | None
 
 
 def _add_plan(command: Parser) -> None:
     command.add_argument("--keys-only", action="store_true", help="show no values in the plan, as for a public log")
+    summary = "write nothing if the plan deletes more than N keys"
+    command.add_argument("--max-deletions", metavar="N", type=types.parse_number, help=summary)
     add = command.add_mutually_exclusive_group().add_argument
     add("-y", "--yes", action="store_true", help="carry out the plan without asking")
     add("--dry-run", action="store_true", help="only show the plan, with all its keys")
@@ -36,7 +41,7 @@ class UndoArguments(PlanArguments):
     to: Point | None
     until: Point | None
     user: str | None
-    revision: Point | None
+    revision: Revisions | datetime | None
     allow_empty: bool
 
 
@@ -47,9 +52,10 @@ def _add_undo(command: Parser) -> None:
     add("--to", **POINT, help=f"the state to return to: {POINT_FORMS}")
     add("--until", **POINT, help="undo only the changes up to this moment or revision")
     add("--user", metavar="NAME", type=types.parse_user, help="undo only this user's changes since --to; others' stay")
-    add("--revision", **POINT, help="undo only this revision, or the last change up to this moment")
-    add("--with-leases", action="store_true", help="also undo keys with leases, except for locks and elections")
-    add("--allow-empty", action="store_true", help="return even to a time at which the store had no keys")
+    summary = "undo only these revisions, such as 7 or 7..9,12, or the last change up to this moment"
+    add("--revision", **POINT | {"type": lambda text: parse_revisions(text) or POINT["type"](text)}, help=summary)
+    add("--with-leases", action="store_true", help="also take keys from their leases, except for locks and elections")
+    add("--allow-empty", action="store_true", help="return even to a moment before the store began")
     _add_plan(command)
 
 
@@ -59,7 +65,9 @@ def _finish_undo(arguments: argparse.Namespace, _words: Sequence[str]) -> None:
         raise UsageError("name either a key, a --prefix or --all")
     if arguments.revision is not None:
         if has_to or arguments.until is not None or arguments.user is not None:
-            raise UsageError("--revision takes back one revision; --to, --until and --user do not go with it")
+            raise UsageError(
+                "--revision takes back only the named revisions; --to, --until and --user do not go with it"
+            )
     elif not has_to and (arguments.user is not None or arguments.until is not None):
         raise UsageError("--user and --until need --to, such as --to 10m")
     elif not scope.name and not arguments.all and arguments.user is None:

@@ -1,18 +1,20 @@
 """The differences between two states of a prefix."""
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterable, AsyncIterator, Iterable
 from dataclasses import dataclass
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any, Final, Literal, TypeAlias, TypeVar
 
 from sharedlogkv.cli import results
 from sharedlogkv.cli.excerpts import format_values, format_visibly
 from sharedlogkv.cli.terminal.text import format_duration
 from sharedlogkv.client import Item
-from sharedlogkv.client.model import build_member, parse_item
+from sharedlogkv.client.model import Json, build_member, parse_item
 from sharedlogkv.client.past.states import State
 
 Kind: TypeAlias = Literal["created", "changed", "deleted"]
 
+_Left = TypeVar("_Left")
+_Right = TypeVar("_Right")
 _SIGNS: Final = {"created": "+", "changed": "~", "deleted": "-"}
 
 
@@ -50,16 +52,39 @@ class Difference:
 
 async def compare_states(before: State, after: State) -> AsyncIterator[Difference]:
     """Yield the differences in the order of the keys. A key that was written again with its old value has none."""
-    olds, news = aiter(before), aiter(after)
-    old, new = await anext(olds, None), await anext(news, None)
-    while old is not None or new is not None:
-        if old is not None and (new is None or old[0] < new[0]):
-            yield Difference(old[0], parse_item(old[1]), None)
-            old = await anext(olds, None)
-        elif new is not None and (old is None or new[0] < old[0]):
-            yield Difference(new[0], None, parse_item(new[1]))
-            new = await anext(news, None)
-        elif old is not None and new is not None:
-            if any(old[1].get(member) != new[1].get(member) for member in ("value", "valueBase64", "lease")):
-                yield Difference(old[0], parse_item(old[1]), parse_item(new[1]))
-            old, new = await anext(olds, None), await anext(news, None)
+    async for key, old, new in pair(before, after):
+        if difference := compare_items(key, old, new):
+            yield difference
+
+
+def compare_items(key: bytes, old: Json | None, new: Json | None) -> Difference | None:
+    """Return the difference between two items of states; None if their values and leases are equal."""
+    if all((old or {}).get(member) == (new or {}).get(member) for member in ("value", "valueBase64", "lease")):
+        return None
+    return Difference(key, parse_item(old) if old else None, parse_item(new) if new else None)
+
+
+async def pair(
+    lefts: AsyncIterable[tuple[bytes, _Left]], rights: AsyncIterable[tuple[bytes, _Right]]
+) -> AsyncIterator[tuple[bytes, _Left | None, _Right | None]]:
+    """Yield each key of two streams with its entries in both. All three are in the order of the keys."""
+    rest = aiter(rights)
+    right = await anext(rest, None)
+    async for key, left in lefts:
+        while right is not None and right[0] < key:
+            yield right[0], None, right[1]
+            right = await anext(rest, None)
+        if right is not None and right[0] == key:
+            yield key, left, right[1]
+            right = await anext(rest, None)
+        else:
+            yield key, left, None
+    while right is not None:
+        yield right[0], None, right[1]
+        right = await anext(rest, None)
+
+
+async def as_stream(entries: Iterable[_Right]) -> AsyncIterator[_Right]:
+    """Yield the entries, for `pair`."""
+    for entry in entries:
+        yield entry

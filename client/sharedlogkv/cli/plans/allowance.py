@@ -39,8 +39,11 @@ class Allowance:
         writable = tuple(map(_parse_range, answer["write"]))
         return cls(answer["writeMode"], writable, answer.get("valueLimitBytes"), answer.get("store", ""))
 
-    def find_obstacle(self, plan: Plan) -> CommandFailed | None:
-        """Return why the store would refuse the plan, or a part of it."""
+    def find_obstacle(self, plan: Plan, max_deletions: int | None) -> CommandFailed | None:
+        """Return why the store or the option `--max-deletions` would refuse the plan, or a part of it."""
+        if max_deletions is not None and (count := plan.counts["deleted"]) > max_deletions:
+            problem = f"the plan deletes {format_count(count, 'key')}, and --max-deletions is {max_deletions}"
+            return CommandFailed(problem, ExitStatus.CONDITION_FAILED)
         if self.write_mode == "ReadOnly":
             return CommandFailed("the store has writeMode ReadOnly; write through the program that fills its topic")
         if self.write_mode != "Leader":

@@ -1,30 +1,30 @@
 """The steps that follow the making of a plan: show it, ask, write it, and report."""
 
+import collections
 import itertools
 import shlex
 import sys
-from collections.abc import Iterable, Mapping, Sequence
-from typing import Final
+from collections.abc import Iterable, Mapping
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.options.plans import PlanArguments
-from sharedlogkv.cli.past.differences import Difference
+from sharedlogkv.cli.past.differences import Kind
 from sharedlogkv.cli.plans.allowance import Allowance
+from sharedlogkv.cli.plans.conflicts import Conflict
 from sharedlogkv.cli.plans.plan import LEASE_REASONS, Plan
 from sharedlogkv.cli.plans.question import require_consent
+from sharedlogkv.cli.plans.receipt import Receipt
 from sharedlogkv.cli.plans.writes import Writer
+from sharedlogkv.cli.revisions import format_revisions, join_revisions
 from sharedlogkv.cli.scope import Scope
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import escape_bytes, format_count
-from sharedlogkv.client import NotDone, Store
+from sharedlogkv.client import Store
 from sharedlogkv.client.model import build_member
 
-FIRST_REVISION: Final = 1
-"""A leader's first write gets the revision after this one."""
 
-
-def format_undo(arguments: PlanArguments, scope: Scope, revision: int) -> str:
-    """Return the command that takes the keys of a scope back to a revision."""
+def format_undo(arguments: PlanArguments, scope: Scope, *options: str) -> str:
+    """Return an `undo` of these keys. A user with limited rights needs the scope even for `--revision`."""
     words = ["kubectl", "slkv", "undo", arguments.store] if arguments.store else ["slkv", "undo"]
     words += arguments.connection_words
     name = escape_bytes(scope.name)
@@ -32,117 +32,145 @@ def format_undo(arguments: PlanArguments, scope: Scope, revision: int) -> str:
         name = f"\\x2d{name[1:]}"  # it would be taken for an option
     words += ["--prefix", name] if scope.is_prefix and name else [name or "--all"]
     words += ["--escaped"] if "\\" in name else []
-    words += ["--allow-empty"] if revision <= FIRST_REVISION else []
-    return shlex.join([*words, "--to", str(revision)])
+    return shlex.join([*words, *options])
 
 
 class Execution:
-    """One plan on its way to the store. Call `show`, `carry_out` and `report`, in this order.
+    """Takes the plans of one command to the store. Call `show` and `carry_out` for each plan, and then `report`.
 
     Args:
         store: the store.
-        plan: the filled plan.
-        arguments: the command's arguments; `options/plans.py` defines them.
+        scope: the keys that the command has named.
+        arguments: the command's arguments.
         allowance: what the store accepts.
-        revision: the revision that the plan has seen.
+        is_secret: no value may be shown.
     """
 
-    def __init__(self, store: Store, plan: Plan, arguments: PlanArguments, allowance: Allowance, revision: int) -> None:
-        self._plan = plan
+    def __init__(
+        self, store: Store, scope: Scope, arguments: PlanArguments, allowance: Allowance, *, is_secret: bool = False
+    ) -> None:
+        self._store = store
+        self._scope = scope
         self._arguments = arguments
         self._allowance = allowance
-        self._revision = revision
-        self._writer = Writer(store, plan, limit_bytes=allowance.value_limit_bytes)
-        self._is_atomic = self._writer.fits_one_transaction()
-        self._left_out_by_plan = plan.left_out.total()
+        self._hides_values = is_secret or arguments.keys_only
+        self._receipt = Receipt(store)
+        self._plans: list[Plan] = []
+        self._conflict: Conflict | None = None
 
-    def show(self, title: str, *, if_empty: str, warning: str | None = None) -> None:
+    def show(self, plan: Plan, title: str, *, if_empty: str, warning: str | None = None) -> None:
         """Print the plan, or the line `if_empty`. With `--output json`, standard error gets the lines."""
-        plan, arguments = self._plan, self._arguments
+        self._plans.append(plan)
+        self._writer = Writer(self._store, plan, self._receipt, limit_bytes=self._allowance.value_limit_bytes)
         lines: Iterable[str] = [if_empty]
         if plan or plan.left_out:
-            rows = plan.format_lines(with_all_creations=arguments.dry_run, with_values=not arguments.keys_only)
+            rows = plan.format_lines(with_all_creations=self._arguments.dry_run, with_values=not self._hides_values)
             lines = itertools.chain([title], rows, [warning] if plan and warning else [])
-        if not self._is_atomic:
-            way_back = f"The state before it is revision {self._revision}."  # in case the command is killed
+        if not self._writer.is_atomic:
+            way_back = f"The state before it is revision {plan.revision}."  # in case the command is killed
             lines = itertools.chain(lines, [f"This is too large for one transaction, so it is not atomic. {way_back}"])
         for line in lines:
-            if arguments.output == "json":
+            if self._arguments.output == "json":
                 print(line, file=sys.stderr)
             else:
                 streams.write_lines([line])
 
     async def carry_out(
-        self, *, if_interrupted: str, unchanged: Sequence[Difference] | None = None, is_input_used: bool = False
-    ) -> None:
-        """Ask, and write the plan. A dry run only notes why the store would refuse it.
+        self, *, repetition: str = "repeat it", stops_early: bool = False, is_input_used: bool = False
+    ) -> bool:
+        """Ask, and write the plan. A dry run only notes why it would be refused.
 
         Args:
-            if_interrupted: the note for the case that a part may have been written.
-            unchanged: if given, a plan that fits one transaction is written as a whole or not at all. See
-                `Writer.write_all_or_nothing`. Otherwise a key that has changed since the plan is left out.
+            repetition: how to finish the command after an interruption.
+            stops_early: see `Writer.write`.
             is_input_used: see `require_consent`.
+
+        Returns:
+            True if the plan was one transaction, and the command's writes are now mixed with those of another client.
         """
-        if not self._plan:
-            return
-        obstacle = self._allowance.find_obstacle(self._plan)
-        if self._arguments.dry_run:
-            if obstacle is not None:
-                streams.note(f"this plan could not be carried out: {obstacle}")
-            return
+        plan, arguments, receipt = self._plans[-1], self._arguments, self._receipt
+        self._conflict = None
+        obstacle = self._allowance.find_obstacle(plan, arguments.max_deletions) if plan else None
+        if arguments.dry_run and obstacle is not None:
+            streams.note(f"this plan could not be carried out: {obstacle}")
+        if arguments.dry_run or not plan:
+            return False
         if obstacle is not None:
-            raise CommandFailed(f"nothing was written: {obstacle}", obstacle.status)
-        if not self._arguments.yes:
+            raise CommandFailed(f"{self._describe_stop(repetition)}: {obstacle}", obstacle.status)
+        if not arguments.yes:
             require_consent(is_input_used=is_input_used)
         try:
-            if unchanged is not None and self._is_atomic:
-                await self._writer.write_all_or_nothing(unchanged)
-            else:
-                await self._writer.write_in_parts()
-        except CommandFailed:
-            if self._writer.written:
-                streams.note(if_interrupted)
+            await self._writer.write(stops_early=stops_early, has_waited=not arguments.yes)
+        except Conflict as conflict:
+            if not receipt.revisions:
+                message = f"nothing was written, because {conflict}; repeat the command"
+                raise CommandFailed(message, ExitStatus.CONDITION_FAILED) from None
+            self._conflict = conflict
+        except BaseException:  # also a signal, or the cancellation that it causes
+            try:
+                await receipt.settle()
+            finally:
+                streams.note(self._describe_stop(repetition))
             raise
-        except BaseException as error:  # also a signal, or the cancellation that it causes
-            is_untouched = isinstance(error, NotDone) and not self._writer.written
-            streams.note("nothing was written" if is_untouched else if_interrupted)
-            raise
+        return self._conflict is not None and self._writer.is_atomic
 
-    def report(self, members: Mapping[str, object], *, suffix: str = "") -> None:
+    def _describe_stop(self, repetition: str) -> str:
+        if not self._receipt.revisions and not self._receipt.in_doubt:
+            return "nothing was written"
+        text = f"the {self._arguments.command} may be incomplete; {repetition}"
+        if way_back := self._format_way_back():
+            text += f", or take it back with `{way_back}`"
+        if keys := sum(self._receipt.in_doubt.values()):
+            text += f"; the write of {format_count(keys, 'key')} got no answer"
+            text += f", so look for its revision with `history --from {self._plans[0].revision}`"
+        return text
+
+    def _format_way_back(self) -> str | None:
+        options = ["--with-leases"] if any(plan.moves_leases for plan in self._plans) else []
+        options += ["--keys-only"] if self._hides_values else []
+        revisions = format_revisions(join_revisions(self._receipt.revisions))
+        return format_undo(self._arguments, self._scope, *options, "--revision", revisions) if revisions else None
+
+    def report(self, members: Mapping[str, object], *, withheld: int) -> None:
         """Print the result.
 
         Args:
             members: the command's own part of the JSON.
-            suffix: follows the line of text, if keys were written.
+            withheld: the number of keys that the user has asked for, and that the plan has left out.
 
         Raises:
-            CommandFailed: keys of the plan were left out while it was written.
+            CommandFailed: not all was done.
         """
-        plan, written = self._plan, self._writer.written
-        skipped = plan.left_out.total() - self._left_out_by_plan
+        first, receipt = self._plans[0], self._receipt
         if self._arguments.output == "json":
-            streams.write_json({**members, **self._build_json(skipped)})
-        elif plan and not self._arguments.dry_run:
-            lines = [f"Wrote {format_count(written, 'key')}. Before that, the revision was {self._revision}."]
-            if done := len(plan) - written - skipped:
+            streams.write_json({**members, **self._build_json()})
+        elif first and not self._arguments.dry_run:
+            written = format_count(sum(receipt.revisions.values()), "key")
+            lines = [f"Wrote {written}. Before that, the revision was {first.revision}."]
+            if done := receipt.done_by_others:
                 lines.insert(0, f"Somebody else has written {format_count(done, 'key')} of the plan meanwhile.")
-            streams.write_lines([*lines, suffix] if suffix and written else lines)
-        if skipped:
-            message = f"left {format_count(skipped, 'key')} of the plan unchanged; the lines above name them"
+            streams.write_lines([*lines, f"To take it back: {self._format_way_back()}"] if receipt.revisions else lines)
+        if self._conflict is not None:
+            message = f"the keys are not as planned, because {self._conflict}; repeat the command, or take it back"
+            raise CommandFailed(message, ExitStatus.CONDITION_FAILED)
+        if (count := receipt.skipped + withheld) and not self._arguments.dry_run:
+            message = f"left out {format_count(count, 'key')}; the lines above name the reasons"
             raise CommandFailed(message, ExitStatus.CONDITION_FAILED)
 
-    def _build_json(self, skipped: int) -> dict[str, object]:
-        plan = self._plan
+    def _build_json(self) -> dict[str, object]:
+        plan, receipt = self._plans[-1], self._receipt
+        counts = sum((each.counts for each in self._plans), collections.Counter[Kind]())
         return {
-            "planRevision": self._revision,
-            "revision": self._writer.last_revision,
-            "planned": {kind: plan.counts[kind] for kind in ("created", "changed", "deleted")},
-            "atomic": self._is_atomic,
-            "written": self._writer.written,
-            "skipped": skipped,
+            "planRevision": self._plans[0].revision,
+            "revision": max(receipt.revisions, default=None),
+            "planned": {kind: counts[kind] for kind in ("created", "changed", "deleted")},
+            "atomic": self._writer.is_atomic and len(receipt.revisions) <= 1,
+            "written": sum(receipt.revisions.values()),
+            "skipped": receipt.skipped,
             "leased": sum(plan.left_out[each] for each in LEASE_REASONS),
             "leftOut": [
                 build_member("key", key) | {"reason": reason.name.lower().replace("_", "-")}
                 for key, reason in plan.read_left_out()
             ],
+            "undoCommand": self._format_way_back(),
         }

@@ -5,15 +5,16 @@ import contextlib
 import enum
 import pickle
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import IO, Final, Generic, Self, TypeAlias, TypeVar
 
 from sharedlogkv.cli.errors import CommandFailed
 from sharedlogkv.cli.excerpts import format_visibly
 from sharedlogkv.cli.past.differences import Difference, Kind
+from sharedlogkv.cli.scope import ALL_KEYS
 from sharedlogkv.cli.terminal.text import format_count
 from sharedlogkv.client import Item
-from sharedlogkv.client.model import to_key
+from sharedlogkv.client.model import Json, parse_member, to_key
 
 SHOWN_CREATIONS: Final = 20
 """A creation destroys nothing, so a plan shows only the first ones. It shows all other writes."""
@@ -29,7 +30,7 @@ class Reason(enum.Enum):
 
     LOCK = "it belongs to a lock or an election"
     LEASED = "it has a lease, and may be a lock; --with-leases includes it"
-    WAS_LEASED = "it had a lease, and may be a released lock; --with-leases includes it"
+    WAS_LEASED = "it had a time to live, and may be a released lock; --with-leases includes it"
     LEASE_ENDED = "its lease has ended, or belongs to another user"
     CHANGED_LATER = "it has changed afterwards"
     CHANGED_SINCE_PLAN = "it or its lease has changed since the plan"
@@ -51,17 +52,25 @@ def is_in_lock_queue(key: bytes, lease: str) -> bool:
 class Plan:
     """The plan. It is kept in temporary files, so that the memory stays constant. Open it with `with`.
 
-    Each write is a `Difference`: `before` is the present item, and `after` the wanted one.
+    Each write is a `Difference`: `before` is the present item, and `after` the wanted one. Add keys in their order.
 
     Attributes:
+        scope: covers all keys of the plan.
+        revision: the revision that the plan has seen.
+        forbids: returns whether a key that the plan has not seen must stay absent.
+        moves_leases: True if a write gives a key another lease, or none.
         counts: the number of writes of each kind.
         left_out: the number of keys that stay as they are, by reason.
     """
 
     def __init__(self) -> None:
+        self.scope, self.revision = ALL_KEYS, 0
+        self.forbids: Callable[[bytes], bool] = lambda _: False
+        self.moves_leases = False
         self.counts = collections.Counter[Kind]()
         self.left_out = collections.Counter[Reason]()
         self._writes = _Spool[_Write]()
+        self._kept = _Spool[_Write]()
         self._left_out = _Spool[tuple[bytes, Reason, str]]()
 
     def __enter__(self) -> Self:
@@ -69,6 +78,7 @@ class Plan:
 
     def __exit__(self, *_: object) -> None:
         self._writes.close()
+        self._kept.close()
         self._left_out.close()
 
     def __len__(self) -> int:
@@ -77,14 +87,26 @@ class Plan:
     def __iter__(self) -> Iterator[Difference]:
         return map(_unpack, self._writes)
 
-    def select(self, *, grows: bool) -> Iterator[Difference]:
-        """Yield the writes that add bytes to the store, or the other ones."""
-        return (_unpack(row) for row in self._writes if _grows(row) is grows)
+    def select(self, *, deletions: bool) -> Iterator[Difference]:
+        """Yield the deletions, or the other writes."""
+        return (_unpack(row) for row in self._writes if (row[2] is None) is deletions)
 
     def add(self, write: Difference, remark: str = "") -> None:
         """Add a write. The remark follows it on its line."""
         self._writes.append((write.key, _pack(write.before), _pack(write.after), write.ttl_seconds, remark))
         self.counts[write.kind] += 1
+        present, wanted = (item and item.lease for item in (write.before, write.after))
+        self.moves_leases |= present != wanted or write.ttl_seconds is not None
+
+    def keep(self, key: bytes, item: Json | None) -> None:
+        """Note that an item of the present state must keep its value. A key with a lease is its client's affair."""
+        if item is not None and "lease" not in item:
+            side = parse_member(item, "value"), item.get("version", 0), None
+            self._kept.append((key, side, side, None, ""))
+
+    def read_kept(self) -> Iterator[Difference]:
+        """Yield the kept keys, as writes that are done."""
+        return map(_unpack, self._kept)
 
     def leave_out(self, key: bytes, reason: Reason, explanation: str = "") -> None:
         """Note that a key stays as it is. An explanation replaces the words of the reason."""
@@ -124,11 +146,6 @@ def _unpack(row: _Write) -> Difference:
     key, before, after, ttl_seconds, _ = row
     present, wanted = (None if side is None else Item(to_key(key), *side) for side in (before, after))
     return Difference(key, present, wanted, ttl_seconds)
-
-
-def _grows(row: _Write) -> bool:
-    _, before, after, *_ = row
-    return after is not None and (before is None or len(after[0]) > len(before[0]))
 
 
 class _Spool(Generic[_Row]):

@@ -1,37 +1,28 @@
-"""Sends the writes of a plan. Each has the condition that its key is still as the plan has seen it.
+"""Sends the writes of a plan (ADR 55). Each has the condition that its key is still as the plan has seen it.
 
 It is no conflict if another client has already written the planned value. So two equal plans both succeed.
 """
 
 import asyncio
+import contextlib
 import itertools
 import json
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
-from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.excerpts import format_visibly
-from sharedlogkv.cli.past.differences import Difference
+from sharedlogkv.cli.past.differences import Difference, Kind
+from sharedlogkv.cli.past.reading import open_past
+from sharedlogkv.cli.plans.conflicts import Conflict, require_as_planned
 from sharedlogkv.cli.plans.plan import Plan, Reason
+from sharedlogkv.cli.plans.receipt import Receipt
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.progress_bar import show_phase
-from sharedlogkv.cli.terminal.text import format_names
-from sharedlogkv.client import (
-    Compare,
-    ConditionFailed,
-    Delete,
-    Item,
-    LeaseNotFound,
-    NotDone,
-    Operation,
-    Put,
-    Refused,
-    Store,
-)
+from sharedlogkv.client import Compare, ConditionFailed, Delete, Item, LeaseNotFound, NotDone, Put, Refused, Store
 from sharedlogkv.client.deletion import PART_KEYS
-from sharedlogkv.client.plans import replace_item
-from sharedlogkv.client.transactions import build_transaction
+from sharedlogkv.client.plans import PreparedWrite
+from sharedlogkv.client.transactions import Operation, build_transaction
 
 DEFAULT_LIMIT_BYTES: Final = 1 << 20
 """The limit of a replica that does not tell its own."""
@@ -41,7 +32,10 @@ PARALLEL_PARTS: Final = 4
 
 _RECORD_OVERHEAD_BYTES: Final = 512
 """More than the headers of a record in the log, which must fit one batch as the JSON must fit one body."""
+KEY_OVERHEAD_BYTES: Final = 300
+"""A store and a quota count this for each key."""
 _TOO_LARGE: Final = ("transaction-too-large", "value-too-large")
+_FULL: Final = "store-full"
 
 
 class Writer:
@@ -50,86 +44,126 @@ class Writer:
     Args:
         store: the store.
         plan: the plan. Keys that the store refuses for their own sake join its left-out keys.
+        receipt: gets the outcome of each write.
         limit_bytes: the size limit of a transaction.
 
     Attributes:
-        written: the number of keys that the store has confirmed.
-        last_revision: the revision of the last write; None before the first.
+        is_atomic: True if the whole plan fits one transaction.
     """
 
-    def __init__(self, store: Store, plan: Plan, *, limit_bytes: int | None) -> None:
-        self.written = 0
-        self.last_revision: int | None = None
+    def __init__(self, store: Store, plan: Plan, receipt: Receipt, *, limit_bytes: int | None) -> None:
         self._store = store
         self._plan = plan
+        self._receipt = receipt
         self._limit_bytes = limit_bytes or DEFAULT_LIMIT_BYTES
+        self._advance: Callable[[int], None] = lambda _: None
+        self.is_atomic = len(plan) == 1 or len(self._take_fitting(plan)) == len(plan)
 
-    def fits_one_transaction(self) -> bool:
-        """Return whether the whole plan can be written at one revision."""
-        return len(self._plan) == 1 or self._count_fitting(self._plan) == len(self._plan)
-
-    async def write_all_or_nothing(self, unchanged: Sequence[Difference]) -> None:
-        """Write a plan that fits one transaction.
+    async def write(self, *, stops_early: bool, has_waited: bool) -> None:
+        """Write the plan, and check that the store had the wanted state after the last write.
 
         Args:
-            unchanged: keys that have their wanted value, and must keep it. As many as fit become conditions. Otherwise
-                two plans that write different keys could both succeed, and leave a state that neither has shown.
+            stops_early: a known conflict prevents the first write, and the deletions. Otherwise all keys that have not
+                changed are written.
+            has_waited: the user has been asked since the plan was made.
 
         Raises:
-            CommandFailed: a key has changed since the plan, and nothing was written.
+            Conflict: the wanted state is not reached, for another cause than the keys that were left out.
         """
-        rows = [*self._plan, *unchanged]
-        rows = rows[: max(len(self._plan), self._count_fitting(rows))]
+        receipt = self._receipt
+        if stops_early and has_waited:
+            await self._check(pending=self._plan.counts)
+        if stops_early and self.is_atomic:
+            await self._write_all_or_nothing()
+        else:
+            with show_phase("writing", len(self._plan)) as self._advance:
+                await self._write_in_parts(stops_early=stops_early)
+        if not receipt.skipped:
+            await self._check(at=None if receipt.done_by_others else max(receipt.revisions, default=None))
+
+    async def _check(self, *, pending: Collection[Kind] = (), at: int | None = None) -> None:
+        """Compare the plan with the present or a revision, unless all revisions since the plan are its own."""
+        alone = self._plan.revision + sum(each > self._plan.revision for each in self._receipt.revisions)
+        with open_past(self._store, self._plan.scope) as past:
+            if at != alone and (state := await past.read_state(at)).revision != alone:
+                await require_as_planned(state, self._plan, pending)
+
+    async def _write_all_or_nothing(self) -> None:
+        """Send one transaction. As many kept keys as fit become conditions."""
+        rows = self._take_fitting(itertools.chain(self._plan, self._plan.read_kept())) or list(self._plan)
         while not all(map(_is_done, rows)):
-            try:
+            with contextlib.suppress(ConditionFailed):
                 await self._send(rows)
-            except ConditionFailed:
-                rows, changed = await self._read_again(rows)
-                if changed:
-                    keys = format_names("key", [format_visibly(key) for key in changed])
-                    message = f"nothing was written, because somebody has changed {keys} since the plan"
-                    raise CommandFailed(f"{message}; repeat the command", ExitStatus.CONDITION_FAILED) from None
-            else:
                 return
+            rows, changed = await self._read_again(rows)
+            if changed:
+                raise Conflict(changed[0])
+            await self._check(pending=self._plan.counts)
 
-    async def write_in_parts(self) -> None:
-        """Write a plan of any size, and leave out the keys that have changed since.
+    async def _write_in_parts(self, *, stops_early: bool) -> None:
+        """Write first and delete last, so that a reader always finds all old keys or all new keys."""
+        plan = self._plan
+        puts, deletions = plan.select(deletions=False), plan.select(deletions=True)
+        if self.is_atomic:
+            await self._write_part([*puts, *deletions])
+            return
+        with Plan() as postponed:
+            await self._write_in_rounds(puts, postponed if plan.counts["created"] < len(plan) else None)
+            if stops_early and plan.counts["deleted"]:
+                if self._receipt.skipped:
+                    streams.note("no key is deleted, because not all new values were written")
+                    return
+                await self._check(pending={"deleted", *postponed.counts})
+            if postponed:
+                await self._exchange(postponed, deletions)
+        await self._write_in_rounds(deletions)
 
-        Writes that free bytes go first. So a plan needs no more room in a store or a quota than its result does.
+    async def _exchange(self, puts: Plan, deletions: Iterator[Difference]) -> None:
+        """Send the puts that lacked room, each part together with the deletions that make its room.
+
+        The room that the result needs anyway is taken first. So if the result does not fit, the old keys stay.
         """
-        with show_phase("writing", len(self._plan)) as advance:
-            for parts in [[list(self._plan)]] if self.fits_one_transaction() else self._plan_rounds():
-                outcomes = await asyncio.gather(*map(self._write_part, parts), return_exceptions=True)
-                if errors := [outcome for outcome in outcomes if outcome is not None]:
-                    raise min(errors, key=lambda error: isinstance(error, NotDone))  # an unknown outcome matters more
-                advance(sum(map(len, parts)))
+        await self._write_in_rounds(put for put in puts if _measure_growth([put]) <= 0)
+        growth_bytes = sum(max(0, _measure_growth([put])) for put in puts)
+        growth_bytes += _measure_growth(self._plan.select(deletions=True))
+        spare_bytes = max(0, growth_bytes)
+        for part in self._split((put for put in puts if _measure_growth([put]) > 0), PART_KEYS // 2):
+            spare_bytes -= _measure_growth(part)
+            while spare_bytes < 0 and (deletion := next(deletions, None)):
+                part.append(deletion)
+                spare_bytes = min(0, spare_bytes - _measure_growth([deletion]))
+            fitting = self._take_fitting(part) or part[:1]
+            await self._write_in_rounds(write for write in part[len(fitting) :] if write.after is None)
+            with Plan() as refused:
+                rest = [write for write in part[len(fitting) :] if write.after is not None]
+                await self._write_part(fitting + rest, None if growth_bytes > 0 else refused)
+                if refused:  # the deletions have made room in another quota
+                    await self._write_in_rounds(itertools.chain(refused.select(deletions=True), deletions))
+                    await self._write_in_rounds(refused.select(deletions=False))
 
-    def _plan_rounds(self) -> Iterator[list[list[Difference]]]:
-        """Yield the transactions that are sent at the same time."""
-        for grows in (False, True):
-            parts = self._split(self._plan.select(grows=grows))
-            while some := list(itertools.islice(parts, PARALLEL_PARTS)):
-                yield some
+    async def _write_in_rounds(self, writes: Iterable[Difference], postponed: Plan | None = None) -> None:
+        parts = self._split(writes, PART_KEYS)
+        while sendings := [self._write_part(part, postponed) for part in list(itertools.islice(parts, PARALLEL_PARTS))]:
+            if errors := [error for error in await asyncio.gather(*sendings, return_exceptions=True) if error]:
+                raise min(errors, key=lambda error: isinstance(error, NotDone))  # an unknown outcome matters more
 
-    def _count_fitting(self, rows: Iterable[Difference]) -> int:
-        """Return how many of the first rows fit one transaction."""
-        count = size_bytes = 0
-        for row in rows:
-            document = build_transaction(
-                [_build_condition(row)], [] if _is_done(row) else [_build_operation(row)], None
-            )
+    def _take_fitting(self, rows: Iterable[Difference]) -> list[Difference]:
+        """Return the first rows, as far as they fit one transaction."""
+        fitting, size_bytes = [], 0
+        for row in itertools.islice(rows, PART_KEYS):
+            document = build_transaction([_build_condition(row)], _build_operations([row]), None)
             size_bytes += len(json.dumps(document, ensure_ascii=False).encode()) + _RECORD_OVERHEAD_BYTES
-            if count == PART_KEYS or size_bytes > self._limit_bytes:
+            if size_bytes > self._limit_bytes:
                 break
-            count += 1
-        return count
+            fitting.append(row)
+        return fitting
 
-    def _split(self, writes: Iterable[Difference]) -> Iterator[list[Difference]]:
+    def _split(self, writes: Iterable[Difference], limit_keys: int) -> Iterator[list[Difference]]:
         """Yield the writes of each transaction. Half of the limit is left for the escapes of JSON."""
         part, part_bytes = list[Difference](), 0
         for write in writes:
             size_bytes = 2 * len(write.key) + len(write.after.value if write.after else b"") + _RECORD_OVERHEAD_BYTES
-            if len(part) == PART_KEYS or (part and part_bytes + size_bytes > self._limit_bytes // 2):
+            if len(part) == limit_keys or (part and part_bytes + size_bytes > self._limit_bytes // 2):
                 yield part
                 part, part_bytes = [], 0
             part.append(write)
@@ -137,8 +171,8 @@ class Writer:
         if part:
             yield part
 
-    async def _write_part(self, writes: Sequence[Difference]) -> None:
-        """Send writes as one transaction. If the store refuses it, send those that it accepts."""
+    async def _write_part(self, writes: Sequence[Difference], postponed: Plan | None = None) -> None:
+        """Send one transaction, or those of its writes that the store accepts. `postponed` gets those without room."""
         while writes:
             try:
                 await self._send(writes)
@@ -149,16 +183,24 @@ class Writer:
                 writes = [row for row in rows if not _is_done(row)]
                 continue
             except Refused as error:
-                if not isinstance(error, LeaseNotFound) and error.code not in _TOO_LARGE:
-                    raise
-                if len(writes) > 1:
-                    await self._write_part(writes[: len(writes) // 2])
-                    await self._write_part(writes[len(writes) // 2 :])
-                elif isinstance(error, LeaseNotFound):
-                    self._leave_out(writes[0].key, Reason.CHANGED_SINCE_PLAN)
-                else:
-                    self._leave_out(writes[0].key, Reason.TOO_LARGE, f": {error}")
+                await self._handle_refusal(error, writes, postponed)
             return
+
+    async def _handle_refusal(self, error: Refused, writes: Sequence[Difference], postponed: Plan | None) -> None:
+        """Halve the transaction until the cause is found. Each folder may have its own quota."""
+        can_wait = error.code == _FULL and postponed is not None
+        if not can_wait and not isinstance(error, LeaseNotFound) and error.code not in _TOO_LARGE:
+            raise error
+        if postponed is not None and can_wait and len({write.key.rpartition(b"/")[0] for write in writes}) == 1:
+            for write in writes:
+                postponed.add(write)
+        elif len(writes) > 1:
+            await self._write_part(writes[: len(writes) // 2], postponed)
+            await self._write_part(writes[len(writes) // 2 :], postponed)
+        elif isinstance(error, LeaseNotFound):
+            self._leave_out(writes[0].key, Reason.CHANGED_SINCE_PLAN)
+        else:
+            self._leave_out(writes[0].key, Reason.TOO_LARGE, f": {error}")
 
     async def _read_again(self, rows: Sequence[Difference]) -> tuple[list[Difference], list[bytes]]:
         """Return the rows that can still be sent after a failed condition, and the keys of the other ones.
@@ -172,23 +214,30 @@ class Writer:
                 valid.append(row)
             elif _is_done(renewed := replace(row, before=item)):
                 valid.append(renewed)
+                self._receipt.done_by_others += not _is_done(row)
             else:
                 changed.append(row.key)
         return valid, changed
 
     async def _send(self, rows: Sequence[Difference]) -> None:
-        writes = [row for row in rows if not _is_done(row)]
-        if len(rows) == 1 and rows[0].after is not None and not _has_no_version(rows[0]):
-            revision = await replace_item(self._store, rows[0].before, rows[0].after, rows[0].ttl_seconds)
+        first, operations = rows[0], _build_operations(rows)
+        if len(rows) == 1 and first.after is not None and not _has_no_version(first):
+            write = PreparedWrite.of_item(first.before, first.after, first.ttl_seconds)
         else:
-            conditions, operations = [*map(_build_condition, rows)], [*map(_build_operation, writes)]
-            revision = (await self._store.transaction(if_=conditions, then=operations)).revision
-        self.written += len(writes)
-        self.last_revision = max(revision, self.last_revision or 0)
+            write = PreparedWrite.of_transaction([*map(_build_condition, rows)], operations)
+        await self._receipt.send(write, len(operations))
+        self._advance(len(operations))
 
     def _leave_out(self, key: bytes, reason: Reason, detail: str = "") -> None:
         self._plan.leave_out(key, reason)
+        self._receipt.skipped += 1
         streams.note(f"left out '{format_visibly(key)}': {reason.value}{detail}")
+
+
+def _measure_growth(writes: Iterable[Difference]) -> int:
+    """Return the bytes that the writes add to the store."""
+    sides = ((write.key, *side) for write in writes for side in ((write.after, 1), (write.before, -1)))
+    return sum(sign * (KEY_OVERHEAD_BYTES + len(key) + len(item.value)) for key, item, sign in sides if item)
 
 
 def _is_done(row: Difference) -> bool:
@@ -217,7 +266,9 @@ def _holds(condition: Compare, item: Item | None) -> bool:
     return item.value == condition.value or item.version == condition.version
 
 
-def _build_operation(write: Difference) -> Operation:
-    if write.after is None:
-        return Delete(write.key)
-    return Put(write.key, write.after.value, lease=write.after.lease, ttl_seconds=write.ttl_seconds)
+def _build_operations(rows: Iterable[Difference]) -> list[Operation]:
+    return [
+        Put(row.key, new.value, lease=new.lease, ttl_seconds=row.ttl_seconds) if (new := row.after) else Delete(row.key)
+        for row in rows
+        if not _is_done(row)
+    ]

@@ -5,9 +5,11 @@ It never overwrites a change that is later than its plan. So it is safe to inter
 
 from sharedlogkv.cli.options.plans import UndoArguments
 from sharedlogkv.cli.plans.allowance import Allowance
-from sharedlogkv.cli.plans.execution import Execution, format_undo
-from sharedlogkv.cli.plans.plan import Plan
+from sharedlogkv.cli.plans.execution import Execution
+from sharedlogkv.cli.plans.plan import Plan, Reason
 from sharedlogkv.cli.reads import widen_folder
+from sharedlogkv.cli.scope import Scope
+from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.undo.selections import plan_revision, plan_user
 from sharedlogkv.cli.undo.to_point import plan_return
 from sharedlogkv.client import Store
@@ -21,10 +23,23 @@ async def undo(store: Store, arguments: UndoArguments) -> None:
     fill = plan_revision if arguments.to is None else plan_return if arguments.user is None else plan_user
     with Plan() as plan:
         outline = await fill(plan, store, scope, arguments)
-        execution = Execution(store, plan, arguments, await Allowance.ask(store), outline.plan_revision)
-        execution.show(outline.title, if_empty=outline.if_empty, warning=outline.warning)
+        execution = Execution(store, scope, arguments, await Allowance.ask(store))
+        execution.show(plan, outline.title, if_empty=outline.if_empty, warning=outline.warning)
+        if spread := scope.describe_spread(write.key for write in plan):
+            streams.note(f"warning: {spread}")
         if outline.refusal is not None and plan and not arguments.dry_run:
             raise outline.refusal
-        way_back = f"return to the state before it with `{format_undo(arguments, scope, outline.plan_revision)}`"
-        await execution.carry_out(if_interrupted=f"the undo may be incomplete; {outline.repetition}, or {way_back}")
-        execution.report({"toRevision": outline.to_revision})
+        withheld = _count_withheld(plan, scope, arguments)
+        await execution.carry_out(repetition=outline.repetition)
+        execution.report({"toRevision": outline.to_revision}, withheld=withheld)
+
+
+def _count_withheld(plan: Plan, scope: Scope, arguments: UndoArguments) -> int:
+    """Return the number of left-out keys that the user has named, directly or by their revision.
+
+    A span of time always has the keys of running clients. And `--revision` is meant to spare later changes, so these
+    count only if nothing else remains.
+    """
+    if scope.is_prefix and arguments.revision is None:
+        return 0
+    return plan.left_out.total() - (plan.left_out[Reason.CHANGED_LATER] if plan else 0)

@@ -1,13 +1,14 @@
 """Decides what an undo does with a key that has a lease, or had one.
 
 A lease usually belongs to a running client, and its key may be a lock, a leadership or a registration. If an undo
-brought such a key back, nobody would release it. If an undo removed it, two clients could hold one lock.
+brought a released lock back, it would stay until its lease ends. If it removed a lock, two clients could hold it.
 
 | change | by default | with `--with-leases` |
 |---|---|---|
 | the key is a place in the queue of a lock or an election | left out | left out |
 | a new value under the same lease | undone | undone |
 | a key without a lease was overwritten with its own time to live | undone | undone |
+| the key has no lease now, and its former lease lasts | undone, with a remark | undone, with a remark |
 | the key's former lease has ended | left out | undone if it was the key's own, and time is left |
 | any other | left out | undone |
 
@@ -39,13 +40,16 @@ class LeaseRules:
         self._with_leases = with_leases
         self._leases: dict[str, Json | None] = {}
 
-    async def add(self, plan: Plan, write: Difference, remark: str) -> None:
-        """Add a write to the plan, or leave it out."""
+    async def add(self, plan: Plan, write: Difference, remark: str) -> bool:
+        """Add a write to the plan, or leave it out and return False."""
         outcome = await self._judge(write)
         if isinstance(outcome, Reason):
             plan.leave_out(write.key, outcome)
-        else:
-            plan.add(outcome, remark)
+            return False
+        if write.before is None and write.after is not None and write.after.lease:
+            remark += f"{remark and '; '}warning: if this was a released lock, it is held again"
+        plan.add(outcome, remark)
+        return True
 
     async def _judge(self, write: Difference) -> Difference | Reason:
         """Return the write to send, or the reason to leave it out."""
@@ -56,10 +60,8 @@ class LeaseRules:
             return write
         if wanted and await self._describe(wanted) is None:
             return await self._renew(write, wanted)
-        if self._with_leases:
+        if self._with_leases or not present:
             return write
-        if not present:
-            return Reason.WAS_LEASED
         was_lasting = write.after is not None and not wanted
         return write if was_lasting and (await self._describe(present) or {}).get("endsWhenEmpty") else Reason.LEASED
 

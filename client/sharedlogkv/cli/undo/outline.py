@@ -6,11 +6,10 @@ from sharedlogkv.cli.errors import CommandFailed
 
 
 class Outline(NamedTuple):
-    """The revisions of a plan, and the words around it.
+    """The words around a plan.
 
     Attributes:
         to_revision: only changes after this revision are taken back.
-        plan_revision: the revision that the plan has seen.
         title: the line above the plan.
         if_empty: the line in place of an empty plan.
         warning: a line below the plan.
@@ -19,7 +18,6 @@ class Outline(NamedTuple):
     """
 
     to_revision: int
-    plan_revision: int
     title: str
     if_empty: str
     warning: str | None = None

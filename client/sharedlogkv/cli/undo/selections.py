@@ -1,15 +1,19 @@
-"""Plans the undo of some changes: those of one revision, or of one user. `trails.py` has the rule for each key."""
+"""Plans the undo of some changes: those of some revisions, or of one user. `trails.py` has the rule for each key."""
 
+import functools
+import itertools
 import os
 from collections.abc import Callable
 from datetime import UTC, datetime
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.options.plans import UndoArguments
-from sharedlogkv.cli.past.differences import Difference
+from sharedlogkv.cli.past.differences import Difference, as_stream, pair
 from sharedlogkv.cli.past.reading import open_past, refuse_hole
+from sharedlogkv.cli.plans.execution import format_undo
 from sharedlogkv.cli.plans.plan import Plan, Reason
 from sharedlogkv.cli.points import Point, describe_moment, describe_point
+from sharedlogkv.cli.revisions import format_revisions, join_revisions
 from sharedlogkv.cli.scope import Scope
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import escape_text, format_count, format_names
@@ -24,21 +28,35 @@ from sharedlogkv.client.past.reader import Past
 
 async def plan_revision(plan: Plan, store: Store, scope: Scope, arguments: UndoArguments) -> Outline:
     """Plan the undo of `--revision`. A moment means the last change up to it, and no option the last change of all."""
-    revision = arguments.revision
     with open_past(store, scope) as past:
-        await _require_access(past, revision)
-        if not isinstance(revision, int):
-            revision = await _find_last_revision(past, scope, revision)
-        changes = await past.read_changes(after=max(0, revision - 1))
+        if isinstance(arguments.revision, list):
+            runs = arguments.revision
+            await _require_access(past, max(run[-1] for run in runs))
+        else:
+            await _require_access(past, None)
+            runs = join_revisions([await _find_last_revision(past, scope, arguments.revision)])
+        revision, before = format_revisions(runs), max(0, min(run[0] for run in runs) - 1)
+        changes = await past.read_changes(after=before)
         refuse_hole(changes.hole)
-        if not await _fill(plan, store, changes, lambda change: change.revision == revision, arguments):
+        is_named = functools.cache(lambda number: any(number in run for run in runs))
+        if not await _fill(plan, store, changes, lambda change: is_named(change.revision), arguments):
             unchanged = f"has not changed {scope.describe()}{scope.suggest()}" if scope.name else "has changed no key"
             raise CommandFailed(f"revision {revision} {unchanged}; `history` shows the changes", ExitStatus.NOT_FOUND)
-    subject = f"revision {revision}" + (f" for {scope.describe()}" if scope.name else "")
-    if_empty = f"Nothing to undo: {subject} has written the same values again, or is taken back already."
+        subject = f"revision {revision}" + (f" for {scope.describe()}" if scope.name else "")
+        if_empty = f"Nothing to undo: {subject} has written the same values again, or is taken back already."
+        if arguments.revision is None and not plan and not plan.left_out and (other := await _find_other_value(past)):
+            if_empty += f" For the value before: {format_undo(arguments, scope, '--to', str(other))}"
     # Without the option, a repetition might take back the undo itself.
-    repetition = f"repeat it with --revision {revision}"
-    return Outline(revision - 1, changes.revision, f"Plan to take back {subject}:", if_empty, repetition=repetition)
+    return Outline(
+        before, f"Plan to take back {subject}:", if_empty, repetition=f"repeat it with --revision {revision}"
+    )
+
+
+async def _find_other_value(past: Past) -> int | None:
+    """Return the last known revision at which one key differed from its present value."""
+    runs = itertools.groupby(await past.read_changes(), lambda change: (item := change.events[0].item) and item.value)
+    starts = [next(changes).revision for _, changes in runs]
+    return starts[-1] - 1 if len(starts) > 1 else None
 
 
 async def plan_user(plan: Plan, store: Store, scope: Scope, arguments: UndoArguments) -> Outline:
@@ -64,7 +82,7 @@ async def plan_user(plan: Plan, store: Store, scope: Scope, arguments: UndoArgum
             raise CommandFailed(_explain_no_change(user, scope, changes, span), ExitStatus.NOT_FOUND)
     subject = f"the changes of '{escape_text(user)}'{f' to {scope.describe()}' if scope.name else ''} {span}"
     if_empty = f"Nothing to undo: {subject} have left the same values, or are taken back already."
-    return Outline(changes.after, changes.revision, f"Plan to take back {subject}:", if_empty)
+    return Outline(changes.after, f"Plan to take back {subject}:", if_empty)
 
 
 async def _require_access(past: Past, point: Point | None) -> None:
@@ -115,12 +133,13 @@ async def _fill(
         streams.note("the topic's compaction lag is short, so a revision may stand for several changes")
     with open_past(store, touched) as past:
         state, now = await past.read_state(changes.after), datetime.now(UTC)
-        rules, items = LeaseRules(store, state, with_leases=arguments.with_leases), aiter(state)
-        item = await anext(items, None)
-        for key in filter(touched.covers, changes.table.read_keys()):
-            while item is not None and item[0] < key:
-                item = await anext(items, None)
-            first = parse_item(item[1]) if item is not None and item[0] == key else None
+        plan.scope, plan.revision = touched, changes.revision
+        rules = LeaseRules(store, state, with_leases=arguments.with_leases)
+        keys = as_stream((key, True) for key in changes.table.read_keys() if touched.covers(key))
+        async for key, item, has_changes in pair(state, keys):
+            if not has_changes:
+                continue
+            first = parse_item(item) if item else None
             if (trail := follow(first, changes.table.read_changes(key), is_selected)) is None:
                 continue
             if trail.later.count:
