@@ -108,7 +108,7 @@ class Store:
         server_name: str | None = None,
         timeout_seconds: float = 20.0,
     ) -> None:
-        if bearer_token and not isinstance(bearer_token, str) and not callable(bearer_token):
+        if bearer_token and not hasattr(bearer_token, "encode") and not callable(bearer_token):  # A lazy str is fine.
             checks.refuse("bearer_token", bearer_token, "str or a function")
         ca = checks.optional(checks.text, "ca", ca or None)
         timeout_seconds = checks.seconds("timeout_seconds", timeout_seconds)

@@ -3,6 +3,7 @@
 import asyncio
 import os
 import urllib.request
+from collections import UserString
 
 from sharedlogkv.client import Delete, Put, Store
 
@@ -59,7 +60,7 @@ async def repeat_members(store):
 
 
 async def main():
-    async with Store(dict.fromkeys([URL]), ca=False, server_name=False) as store:
+    async with Store(dict.fromkeys([URL]), bearer_token=UserString("lazy"), ca=False, server_name=False) as store:
         await pass_other_types(store)
         await read_a_mirror_before_it_is_loaded(store)
         await repeat_members(store)
