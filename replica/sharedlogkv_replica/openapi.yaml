@@ -312,8 +312,8 @@ paths:
         The conditions see the state before the transaction. The operations run in order, and all changes get one
         revision. One list must not write a key twice, or put a key below a prefix that it deletes. The changes must
         fit one batch of the log. All `get` operations together return at most 1,000 keys and 2 MiB. All prefixes together
-        cover at most 50,000 keys; a key counts once for each prefix. Unknown and repeated members are refused. A
-        refused transaction changes nothing.
+        cover at most 50,000 keys; a key counts once for each prefix. Unknown members are refused, and so is a
+        repeated member that would drop a condition or an operation. A refused transaction changes nothing.
 
         Transactions are strictly serializable, also if they only read. A transaction without `put` and `delete` ignores
         `Idempotency-Key`, and reads again.
