@@ -222,27 +222,12 @@ def test_a_store_that_has_grown_beyond_its_size_limit_fits_an_equal_one(start_st
 
 
 @pytest.mark.parametrize("option", [(), ("--replace",)])
-def test_a_file_that_is_no_backup_is_never_replaced(start_store, slkv, tmp_path, option):
+def test_the_log_of_a_store_is_never_replaced(start_store, slkv, tmp_path, option):
     url, path = start_store().url, tmp_path / "default.slkv"
     path.write_bytes(b"SLKVLOG3 file-1")
     assert slkv(url, "backup", path, *option).status == ExitStatus.CONDITION_FAILED
     assert slkv(url, "backup", tmp_path / "new", "--result-file", path, *option).status == ExitStatus.USAGE
     assert [(each, each.read_bytes()) for each in tmp_path.iterdir()] == [(path, b"SLKVLOG3 file-1")]
-
-
-def test_only_its_own_store_replaces_a_backup_unasked(start_store, slkv, tmp_path):
-    first, other, restored, path = start_store().url, start_store().url, start_store().url, tmp_path / "backup"
-    path.touch()
-    fill(first, 2)
-    fill(other, 3)
-    assert "replaced" not in slkv(first, "backup", path).notes
-    assert "replaced the backup of" in slkv(first, "backup", path).notes
-    assert slkv(other, "backup", path).status == ExitStatus.CONDITION_FAILED
-    assert [slkv(restored, "restore", path).status, slkv(restored, "backup", path).status] == [0, 4]
-    slkv(first, "del", "--prefix", "key/")
-    assert "would have 0" in slkv(first, "backup", path).notes
-    assert len(read_file(path)[0]) == 2
-    assert slkv(other, "backup", path, "--replace", "-o", "json").json()["keys"] == 3
 
 
 def test_a_store_with_keys_is_refused(start_store, slkv):

@@ -177,3 +177,21 @@ def test_planted_secrets_appear_only_after_debians_age_has_decrypted_the_backup(
     public = {"format", "version", "revision", "time", "expectedKeys", "id", "store", "storeTime", "accounts"}
     assert header.keys() == public
     assert header["accounts"] == {"userCount": 1, "roleCount": 1, "authEnabled": False}
+
+
+@pytest.mark.parametrize(
+    "key",
+    [
+        "age1qqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqq5cu47z",
+        "age1qyqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqzqqk67yly",
+        "age1t7wft09r2zxzfvwsk92eeql0tvzyghxytqwgapkcyf8dm5ylz9ts6wm9s8",
+    ],
+)
+def test_a_recipient_of_small_order_is_refused(url, slkv, tmp_path, key):
+    result = slkv(url, "backup", tmp_path, "--recipient", key)
+    assert (result.status, "is a placeholder" in result.notes) == (ExitStatus.USAGE, True)
+
+
+def test_an_identity_for_a_plain_backup_gets_a_warning(url, slkv):
+    result = slkv(url, "backup", "--verify", SAMPLE.with_name("version-1.slkv.gz"), IDENTITY)
+    assert (result.status, "is not encrypted" in result.notes) == (0, True)

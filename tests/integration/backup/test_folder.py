@@ -67,6 +67,16 @@ def test_a_drill_neither_deletes_nor_blocks_nor_hides_the_backups_of_its_origina
     assert read_contents(new) == read_contents(original)
 
 
+def test_a_restore_takes_the_newest_backup_of_several_stores_and_warns(start_store, slkv, back_up, tmp_path):
+    for keys in (1, 2):
+        fill(url := start_store().url, keys)
+        newest = back_up(url)
+    for command in (["restore"], ["backup", "--verify"]):
+        result = slkv(start_store().url, *command, tmp_path, "-o", "json").json()
+        assert (result["location"], "--store" in result["warnings"][0]) == (newest["location"], True)
+    assert slkv(url, "import", tmp_path, "--all", "--yes").status == ExitStatus.CONDITION_FAILED
+
+
 def test_a_restored_store_goes_on_in_the_same_folder(start_store, slkv, back_up, tmp_path):
     url = start_store().url
     for disasters in range(3):

@@ -27,3 +27,21 @@ def test_a_deletion_of_a_prefix_without_keys_says_so(start_store, slkv):
     result = slkv(start_store().url, "del", "--prefix", "p/*")
     assert result.status == 0
     assert "no key begins with 'p/*'; there are no wildcards" in result.notes
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        *(f"backup FILE --verify {each}" for each in ("--at=1", "--keep=1", "--keep-for=1d", "--replace")),
+        *(f"restore FILE --verify {each}" for each in ("--no-users", "--allow-empty", "--token-file=x")),
+        *("restore --cancel --no-users", "restore FILE --allow-empty", "backup FOLDER --replace"),
+        *("backups FOLDER --ca-file=x", "export - --prefix=p --format=env --output=json"),
+    ],
+)
+def test_an_option_without_an_effect_gets_a_warning(command, start_store, slkv, tmp_path):
+    slkv(url := start_store().url, "put", "p/A", "1")
+    slkv(url, "backup", file := tmp_path / "a.slkv.gz")
+    url = start_store(await_restore=True).url if command.startswith("restore") else url
+    result = slkv(url, *({"FILE": file, "FOLDER": tmp_path}.get(word, word) for word in command.split()))
+    assert result.status == 0
+    assert f"warning: {command.split()[-1].partition('=')[0]} is not used" in result.notes

@@ -160,6 +160,8 @@ def test_a_name_tells_its_revision_and_store():
     ("text", "seconds"),
     [
         ("90s", 90),
+        ("604800", 7 * DAY),
+        ("1440m", DAY),
         ("7min", 420),
         ("30mins", 1800),
         ("1h30m", 5400),
@@ -172,7 +174,7 @@ def test_a_retention_has_a_unit(text, seconds):
     assert parse_keep_for(text) == (seconds, "")
 
 
-@pytest.mark.parametrize("text", ["30", " 0", "1.5", "1e3", "7m", "7M", "7 m", "6ms"])
+@pytest.mark.parametrize("text", ["30", "9999", "120m", " 0", "1.5", "1e3", "7m", "7M", "7 m", "6ms"])
 def test_a_bare_number_and_a_lone_m_are_ambiguous(text):
     assert "write" in parse_keep_for(text).ambiguity
 
@@ -205,3 +207,13 @@ def test_a_rescued_store_continues_the_original_although_its_file_is_not_in_the_
     assert choose_backup([scheduled, rescued]) == rescued
     assert choose_backup([scheduled, rescued], before=day(1)) == scheduled
     assert "several stores" in str(refusal([backup("a", 10, on=1, name="shop"), rescued]))
+
+
+def test_a_replica_that_names_no_store_deletes_only_the_nameless_backups_of_its_history():
+    backups = [backup("", 1), backup("a", RESTORED), backup("", RESTORED + 1), backup("", RESTORED + 2)]
+    assert expired(backups, count=1).expired == [backups[2]]
+
+
+@pytest.mark.parametrize(("revision", "keys", "likely"), [(6, 1, "b"), (5, 1, "b"), (4, 1, None), (6, 0, None)])
+def test_the_latest_of_several_stores_is_likely_unless_it_is_behind_or_empty(revision, keys, likely):
+    assert refusal([backup("a", 5), backup("b", revision, on=1, keys=keys)]).likely_store == likely

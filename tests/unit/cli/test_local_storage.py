@@ -8,6 +8,7 @@ import pytest
 
 from sharedlogkv.cli.backup.storage import LocalStorage, StoredFile
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from tests.support.file_access import share
 
 STORAGE = LocalStorage()
 GZIP = b"\x1f\x8b..."
@@ -57,6 +58,7 @@ def test_a_missing_right_is_denied_access(tmp_path, monkeypatch):
 
 def test_a_backup_removes_only_the_old_partial_files_of_killed_backups(tmp_path):
     killed = {".a.slkv.gz.abcd1234.partial": GZIP, ".b.abcd_234.partial": b""}
+    killed[".c.slkv.age.abcd1234.partial"] = b'{"format":"sharedlogkv-backup","version":3}'
     others = {".notes.abcd1234.partial": b"text", "download.partial": GZIP, ".rsync.partial": GZIP}
     for name, content in (killed | others).items():
         (tmp_path / name).write_bytes(content)
@@ -72,3 +74,11 @@ def test_the_partial_file_of_a_running_backup_stays_however_old_it_is(tmp_path):
         save(tmp_path / "quick")
         write(GZIP)
     assert {path.name: path.read_bytes() for path in tmp_path.iterdir()} == {"slow": GZIP, "quick": GZIP}
+
+
+def test_a_stranger_gets_no_backup_by_creating_its_file_in_a_shared_folder(tmp_path):
+    tmp_path.chmod(0o1777)
+    (path := tmp_path / "nightly").touch()
+    share(path)
+    save(path)
+    assert (path.stat().st_uid, path.read_bytes()) == (os.geteuid(), GZIP)

@@ -90,3 +90,29 @@ def test_the_release_gets_no_backup_of_an_encrypted_store(release, tmp_path):
     ):
         run("slkv", "backup", str(path), f"--url=http://127.0.0.1:{replica.http_port}", environ=earlier)
     assert not path.parent.exists()
+
+
+@for_each([RELEASE_0_2], slow=[RELEASE_0_2])
+@pytest.mark.parametrize("is_today", [False, True])
+def test_a_nightly_script_of_the_release_has_the_same_results_today(release, is_today, tmp_path):
+    environ = build_environ() if is_today else build_environ(PYTHONPATH=str(release.unpack() / "client"))
+    file, result = tmp_path / "nightly", tmp_path / "result"
+
+    def slkv(url, *words):
+        return run("slkv", *map(str, words), f"--url={url}", "--timeout=60s", environ=environ)
+
+    for path in (file, result):
+        path.write_text("pending")
+    for keys in (1, 30):
+        with leading() as replica:
+            fill(url := f"http://127.0.0.1:{replica.http_port}", keys)
+            slkv(url, "backup", f"{tmp_path}/shared/")
+            slkv(url, "backup", file, "--result-file", result)
+            slkv(url, "del", "--prefix", "key/")
+            assert "saved 0 keys" in slkv(url, "backup", file)
+    with serving(release) as url:
+        assert "restored 30 keys" in slkv(url, "restore", tmp_path / "shared")
+        for value in "ab":
+            fill(url, 1, value=value)
+            slkv(url, "backup", f"{tmp_path}/own/", "--keep=1")
+    assert len(list((tmp_path / "own").iterdir())) == 1

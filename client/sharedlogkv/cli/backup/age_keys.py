@@ -25,6 +25,9 @@ _PRIVATE_KEY: Final = re.compile("AGE-SECRET-KEY-(PQ-)?1[0-9A-Z]{20}|PRIVATE KEY
 _OTHER_KIND: Final = re.compile(r"ssh-|-----BEGIN|age1[a-z]{2,12}1|AGE-PLUGIN-|AGE-SECRET-KEY-PQ-")
 _REMARK: Final = re.compile("#.*|public key:", re.IGNORECASE)  # `age-keygen` prints the latter
 _WORD: Final = re.compile(r"""[^\s,"'\ufeff]+""")
+_BECH32_DIGITS: Final = str.maketrans("qpzry9x8gf2tvdw0s3jn54khce6mua7l", "0123456789abcdefghijklmnopqrstuv")
+_PRIME: Final = 2**255 - 19
+_ORDER_8_POINT: Final = 0xB8495F16056286FDB1329CEB8D09DA6AC49FF1FAE35616AEB8413B7C7AEBE0
 
 
 class NoIdentity(CommandFailed):
@@ -90,7 +93,16 @@ def parse_recipients(texts: Iterable[str], *, source: str) -> tuple[str, ...]:
             except pyrage.RecipientError:
                 advice = "for a file, use --recipients-file" if re.search("[./]", word) else "copy it again"
                 raise _refuse(f"{place} is no valid public key (age1 and 58 characters); {advice}") from None
+            if _has_small_order(recipients[-1]):
+                raise _refuse(f"{place} is a placeholder that has no private key; `age-keygen` creates a real one")
     return tuple(recipients)
+
+
+def _has_small_order(recipient: str) -> bool:
+    """Return whether a key gives an all-zero secret (RFC 7748, section 6.1). pyrage panics then."""
+    key = (int(recipient[4:56].translate(_BECH32_DIGITS), 32) >> 4).to_bytes(32)
+    point = int.from_bytes(key, "little") % 2**255 % _PRIME
+    return point in (0, 1, _PRIME - 1, _ORDER_8_POINT, pow(_ORDER_8_POINT, -1, _PRIME))
 
 
 def parse_identities(content: bytes, *, source: str) -> tuple[str, ...]:

@@ -6,8 +6,8 @@ restored from that store's newest backup or a later state, or has taken it over.
 1. the only store that no other one continues, or else
 2. the only such store with the name of the restore's target.
 
-Otherwise the user must choose. A backup with `--consistency eventual` is a store's newest one only if it has a higher
-revision than the others, and is complete.
+Otherwise see `SeveralStores`. A backup with `--consistency eventual` is a store's newest one only if it has a
+higher revision than the others, and is complete.
 """
 
 import re
@@ -85,6 +85,22 @@ class Backup:
         return bool(times) and max(times) < point
 
 
+class SeveralStores(CommandFailed):
+    """The backups of several stores fit.
+
+    Attributes:
+        likely_store: the store of the latest backup, if that has keys and the highest revision; otherwise None.
+            Version 0.2 restored that backup, and wrote none with a lower revision into a folder.
+    """
+
+    def __init__(self, choices: Sequence[Header]) -> None:
+        problem = "the folder has backups of several stores; choose one with --store, or name a file"
+        super().__init__(f"{problem}: {_describe(choices)}", ExitStatus.CONDITION_FAILED)
+        last = max(choices, key=lambda each: (each.time, each.store_time, each.revision))
+        is_likely = last.is_complete and last.expected_keys and all(each.revision <= last.revision for each in choices)
+        self.likely_store = (last.store or UNKNOWN_STORE) if is_likely else None
+
+
 def find_store_id(backups: Iterable[Backup], store_id: str, revision: int | None) -> str:
     """Return the id for the next backup of a store, which is at `revision` now. None skips the check.
 
@@ -132,8 +148,7 @@ def choose_backup(
     latest = [each for each in named if not any(_continues(other, each) for other in named)] or named
     choices = _prefer_target(latest, target_name, newest)
     if len(choices) > 1:
-        problem = "the folder has backups of several stores; choose one with --store, or name a file"
-        raise CommandFailed(f"{problem}: {_describe(choices)}", ExitStatus.CONDITION_FAILED)
+        raise SeveralStores(choices)
     lineage = _trace(groups, choices[0].store)
     found = next((each for each in reversed(lineage) if before is None or each.is_before(before)), None)
     if found is None:

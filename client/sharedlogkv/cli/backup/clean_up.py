@@ -31,7 +31,7 @@ def clean_up(folder: Folder | None, summary: Summary, arguments: BackupArguments
         return replace(summary, warnings=["deleted nothing: the folder may not be listed"] if has_retention else [])
     new = Backup(summary.location.removeprefix(folder.location.text), summary.header)
     warnings, deleted = _check_folder(folder, new), list[Backup]()
-    if has_retention and (doubt := _find_doubt(summary, arguments, problem)):
+    if has_retention and (doubt := _find_doubt(folder, summary, arguments, problem)):
         warnings.insert(0, f"deleted nothing: {doubt}")
     elif has_retention:
         deleted, notes = _delete_expired(folder, new, arguments)
@@ -59,21 +59,23 @@ def _check_folder(folder: Folder, new: Backup) -> list[str]:
     try:
         choose_backup([*folder.backups, new], target_name=header.store_name)
     except CommandFailed:
-        warnings.append(f"the folder also has backups of other stores, so a restore needs --store {header.store}")
+        warnings.append(f"the folder also has backups of other stores, so restore with --store {header.store}")
     if folder.unreadable:
         first = folder.unreadable[min(folder.unreadable)]
         warnings.append(f"kept {format_count(len(folder.unreadable), 'file')} that can't be read as a backup: {first}")
     return warnings
 
 
-def _find_doubt(summary: Summary, arguments: BackupArguments, problem: str) -> str:
+def _find_doubt(folder: Folder, summary: Summary, arguments: BackupArguments, problem: str) -> str:
     """Return the reason to delete nothing; empty if there is none."""
     if arguments.keep_for is not None and arguments.keep_for.ambiguity:
         return f"--keep-for {arguments.keep_for.ambiguity}"
     if summary.header.eventual is not None:
         return "a backup with --consistency eventual displaces no other"
-    if summary.header.store == NO_STORE:
-        return "the replica is too old to name its store; upgrade it"
+    if summary.header.store == NO_STORE and any(
+        each.header.revision > summary.header.revision for each in folder.backups
+    ):
+        return "the folder has a higher revision, and the replica is too old to name its store; upgrade it"
     if problem:
         return f"the store reports {problem}, so it may lack keys that the older backups have"
     if summary.totals["items"] < summary.header.expected_keys:

@@ -7,6 +7,7 @@ from typing import Final
 
 from sharedlogkv.cli.backup.storage import STANDARD_STREAM, LocalStorage, Storage
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.terminal import streams
 from sharedlogkv.inputs.typed import parse_path
 
 _URL: Final = re.compile(r"(?P<scheme>[A-Za-z][A-Za-z0-9+]*)://(?P<bucket>[^/]*)(?P<key>.*)", re.DOTALL)
@@ -77,6 +78,5 @@ def _is_folder(storage: Storage, url: str, *, expects_folder: bool) -> bool:
             raise
         return expects_folder
     if is_object and not expects_folder:
-        problem = f"{url} is both an object and a folder; end it with / for the folder, or rename the object"
-        raise CommandFailed(problem, ExitStatus.CONDITION_FAILED)
+        streams.note(f"warning: {url} is both an object and a folder; taking the object, because no / follows")
     return is_folder and not is_object

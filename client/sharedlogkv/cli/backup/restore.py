@@ -9,8 +9,9 @@ from datetime import UTC, datetime
 from typing import IO, NamedTuple
 
 from sharedlogkv.cli.backup.age_keys import NO_KEYS, AgeKeys, read_age_keys
+from sharedlogkv.cli.backup.catalog import SeveralStores
 from sharedlogkv.cli.backup.file_format import BackupReader, NotABackup
-from sharedlogkv.cli.backup.folder import read_folder
+from sharedlogkv.cli.backup.folder import Folder, read_folder
 from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.backup.locations import Location, parse_backup_source
 from sharedlogkv.cli.backup.storage import STANDARD_STREAM
@@ -54,12 +55,24 @@ class _Verified(NamedTuple):
 def verify_backup(arguments: LocationArguments) -> None:
     """Run `slkv backup --verify` and `slkv restore --verify`."""
     keys, source = read_age_keys(arguments, location=arguments.location), _parse_source(arguments)
-    location = (
-        read_folder(source).choose(store=arguments.of_store, before=arguments.before)
-        if source.is_folder
-        else source.text
-    )
-    verify_file(Location(source.storage, location), keys=keys).show("verified", arguments)
+    location, warnings = _choose(read_folder(source), arguments) if source.is_folder else (source.text, [])
+    _show(verify_file(Location(source.storage, location), keys=keys), "verified", arguments, warnings)
+
+
+def _choose(folder: Folder, arguments: LocationArguments, target_name: str = "") -> tuple[str, list[str]]:
+    """Return the location of the wanted backup, and a warning if its store is a guess."""
+    try:
+        return folder.choose(store=arguments.of_store, target_name=target_name, before=arguments.before), []
+    except SeveralStores as error:
+        if error.likely_store is None or arguments.of_store is not None or arguments.before is not None:
+            raise
+        return folder.choose(store=error.likely_store, before=None), [f"took the newest backup, but {error}"]
+
+
+def _show(summary: Summary, verb: str, arguments: LocationArguments, warnings: list[str]) -> None:
+    if arguments.identity_files and not summary.header.is_encrypted:
+        streams.warn_unused("--identity", f"{summary.location} is not encrypted")
+    replace(summary, warnings=[*warnings, *summary.warnings]).show(verb, arguments)
 
 
 def verify_file(backup: Location, *, keys: AgeKeys = NO_KEYS) -> Summary:
@@ -77,17 +90,19 @@ async def restore_backup(store: Store, arguments: RestoreArguments) -> None:
         await Restore(store).cancel()
         streams.note(f"deleted {_describe_content(target)}; the store is empty, and serves its clients")
         return
-    location = source.text
+    location, warnings = source.text, list[str]()
     if source.is_folder:
         folder = read_folder(source)
         if folder.is_empty and arguments.allow_empty:
             await _start_empty(store, target, location, arguments)
             return
-        location = folder.choose(store=arguments.of_store, target_name=target.name, before=arguments.before)
+        location, warnings = _choose(folder, arguments, target.name)
+    elif arguments.allow_empty:
+        streams.warn_unused("--allow-empty", f"{location} is no folder")
     backup = Location(source.storage, location)
     advice = "repeat the command, or use --cancel"
     summary = await restore_file(store, target, backup, with_users=not arguments.no_users, advice=advice, keys=keys)
-    summary.show("restored", arguments)
+    _show(summary, "restored", arguments, warnings)
 
 
 async def restore_file(

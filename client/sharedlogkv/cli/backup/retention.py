@@ -2,7 +2,8 @@
 
 A backup expires only if all of this holds:
 
-- Its first line names the store of the new backup, or this store has adopted it.
+- Its first line names the store of the new backup, or this store has adopted it. A replica of version 0.2 names no
+  store, and owns the backups that name none.
 - It has the name that its first line implies. So a copy or a renamed backup stays.
 - It was not taken with `--consistency eventual`. Such a backup may be the last copy of keys, and never counts.
 - It is older than the new backup by `Backup.order`. So the newest of several overlapping runs deletes the others.
@@ -63,7 +64,8 @@ def _is_own(header: Header, new: Header) -> bool:
         return False
     if header.store != NO_STORE:
         return header.store == new.store
-    return new.adopted_revision > 0 and 0 <= new.adopted_revision - header.revision < SKIP_REVISIONS
+    adopted = new.revision if new.store == NO_STORE else new.adopted_revision
+    return adopted > 0 and 0 <= adopted - header.revision < SKIP_REVISIONS
 
 
 def _measure_ages(backup: Backup, new: Backup) -> list[float]:

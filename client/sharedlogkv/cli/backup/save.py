@@ -10,10 +10,11 @@ from sharedlogkv.cli.backup.adoption import find_adopted_revision
 from sharedlogkv.cli.backup.age_keys import NO_KEYS, AgeKeys, read_age_keys
 from sharedlogkv.cli.backup.catalog import build_name, find_store_id
 from sharedlogkv.cli.backup.clean_up import clean_up
-from sharedlogkv.cli.backup.file_format import HEAD_BYTES, NotABackup, open_writer, parse_head
+from sharedlogkv.cli.backup.file_format import open_writer
 from sharedlogkv.cli.backup.folder import Folder, read_folder_if_allowed
 from sharedlogkv.cli.backup.header import NO_STORE, AccountSummary, EventualSource, Header, Origin
 from sharedlogkv.cli.backup.locations import Location, parse_location
+from sharedlogkv.cli.backup.replaced_files import Replaced, judge_replaced, keep_copy
 from sharedlogkv.cli.backup.replicas import CONNECTIONS_PER_URL, MapState, open_best_replica
 from sharedlogkv.cli.backup.summary import Summary, check_result_file
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
@@ -111,6 +112,8 @@ def _parse_target(arguments: BackupArguments) -> Location:
         raise CommandFailed("--keep and --keep-for need a folder; end the target with /", ExitStatus.USAGE)
     if target.is_folder and arguments.at is not None:
         raise CommandFailed("--at needs a file: in a folder, it would count as an old backup", ExitStatus.USAGE)
+    if arguments.replace and (target.is_folder or target.is_standard_output):
+        streams.warn_unused("--replace", "the target is no file")
     return target
 
 
@@ -155,9 +158,7 @@ async def _write(
     target: Location, header: Header, content: Content, accounts: Json, keys: AgeKeys, *, replaces: bool
 ) -> Summary:
     location = target.text + build_name(header) if target.is_folder else target.text
-    replaced = None if target.is_folder else _find_replaced(target)
-    if replaced is not None and not replaces and (doubt := _doubt_replacement(replaced, header)):
-        raise CommandFailed(f"{location} {doubt}; name another file, or add --replace", ExitStatus.CONDITION_FAILED)
+    replaced, reason = Replaced() if target.is_folder else judge_replaced(target, header, replaces=replaces)
     if location.endswith(".age") and not header.is_encrypted:
         streams.note(f"warning: in spite of its name, {location} will not be encrypted; that needs --recipient")
     with (
@@ -174,39 +175,7 @@ async def _write(
             writer.copy_items(page)
             advance(len(page.document["items"]))
         writer.finish()
-    if replaced is not None:
+        warnings = [keep_copy(target, reason)] if reason else []
+    if replaced is not None and not reason:
         streams.note(f"replaced the backup of {replaced.time}, which had {format_count(replaced.expected_keys, 'key')}")
-    return Summary(location, header, writer.totals, writer.size_bytes)
-
-
-def _find_replaced(target: Location) -> Header | None:
-    """Return the first line of the backup at `target`, if there is one. Raises `CommandFailed` for another file."""
-    try:
-        head = target.storage.read_head(target.text, HEAD_BYTES) if target.storage.has_file(target.text) else None
-    except CommandFailed as error:
-        if error.status is ExitStatus.ACCESS_DENIED and not target.is_local:
-            streams.note(f"the credentials may not read {target.text}, so any object there is replaced unchecked")
-            return None
-        raise
-    try:
-        return parse_head(head, target.text) if head else None
-    except NotABackup:
-        problem = f"{target.text} exists, and is not a backup; name another file, or delete it first"
-        raise CommandFailed(problem, ExitStatus.CONDITION_FAILED) from None
-
-
-def _doubt_replacement(old: Header, new: Header) -> str:
-    """Return why a new backup should not replace an old one; empty if there is no reason."""
-    if new.eventual is not None:
-        return "is a backup, and one with --consistency eventual displaces no other"
-    if old.eventual is not None and old.eventual.problem:
-        return f"was taken during {old.eventual.problem}, and may be the last copy of keys"
-    if old.expected_keys > 10 * new.expected_keys:
-        return f"has {format_count(old.expected_keys, 'key')}, and the new backup would have {new.expected_keys:,}"
-    if old.store not in (NO_STORE, new.store):
-        return f"is a backup of {old.describe_store()}, and this is {new.describe_store()}"
-    if old.is_encrypted and not new.is_encrypted:
-        return "is encrypted, and without --recipient the new backup would be plain"
-    if old.has_accounts and new.accounts is not None and not new.has_accounts:
-        return f"has users and roles, and the new backup would lack them: {new.accounts.missing_because}"
-    return ""
+    return Summary(location, header, writer.totals, writer.size_bytes, warnings=warnings)

@@ -10,10 +10,13 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import IO, Final, Protocol, TypeAlias
 
-from sharedlogkv.cli.backup.partial_files import replace_file
+from sharedlogkv.cli.backup.partial_files import remove_abandoned
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.files.errors import explain_errors
+from sharedlogkv.cli.files.replacement import copy_access, replace_file
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.inputs.typed import parse_path
 
@@ -43,6 +46,9 @@ class Storage(Protocol):
 
         Missing folders are created.
         """
+
+    def copy(self, source: str, location: str) -> None:
+        """Copy a file."""
 
     def open(self, location: str) -> AbstractContextManager[IO[bytes]]:
         """Yield the content as a file that can be read more than once."""
@@ -75,10 +81,21 @@ class LocalStorage:
             yield streams.write
             return
         path = parse_path(location)
-        with _explain_errors("write", location):
-            is_special = path.exists() and not path.is_file()
-            with path.open("wb") if is_special else replace_file(path.resolve()) as file:
+        with explain_errors("write", location):
+            if is_planted := _may_be_planted(path):
+                streams.note(f"warning: any user could have created {location}, so its owner and mode are not kept")
+            with replace_file(path, keeps_access=not is_planted) as file:
+                remove_abandoned(Path(os.path.realpath(path)).parent, now=os.fstat(file.fileno()).st_mtime)
                 yield file.write
+
+    def copy(self, source: str, location: str) -> None:
+        """See `Storage`. The copy has the readers of its source. A link in its place is not followed."""
+        with self.open(source) as old, explain_errors("write", location):
+            if (path := parse_path(location)).is_symlink() or not path.is_file():
+                path.unlink(missing_ok=True)
+            with replace_file(path, keeps_access=False) as new:
+                shutil.copyfileobj(old, new)
+                copy_access(parse_path(source), new.fileno())
 
     @contextlib.contextmanager
     def open(self, location: str) -> Iterator[IO[bytes]]:
@@ -87,7 +104,7 @@ class LocalStorage:
         if is_stdin and os.isatty(0):
             raise CommandFailed("a backup can't be typed; name a file, or redirect the input", ExitStatus.USAGE)
         with (
-            _explain_errors("read", location),
+            explain_errors("read", location),
             os.fdopen(0, "rb", closefd=False) if is_stdin else parse_path(location).open("rb") as file,
         ):
             if stat.S_ISREG(os.fstat(file.fileno()).st_mode):
@@ -106,7 +123,7 @@ class LocalStorage:
         if location == STANDARD_STREAM:
             return None
         path = parse_path(location)
-        with _explain_errors("read", location), contextlib.suppress(FileNotFoundError):
+        with explain_errors("read", location), contextlib.suppress(FileNotFoundError):
             if path.is_file():
                 with path.open("rb") as file:
                     return file.read(limit_bytes)
@@ -114,7 +131,7 @@ class LocalStorage:
 
     def list_files(self, folder: str) -> list[StoredFile]:
         """See `Storage`."""
-        with _explain_errors("list", folder):
+        with explain_errors("list", folder):
             try:
                 entries = list(os.scandir(parse_path(folder)))
             except FileNotFoundError as error:
@@ -123,7 +140,7 @@ class LocalStorage:
 
     def delete(self, location: str) -> None:
         """See `Storage`."""
-        with _explain_errors("delete", location):
+        with explain_errors("delete", location):
             parse_path(location).unlink(missing_ok=True)
 
 
@@ -143,12 +160,9 @@ def _describe_file(entry: os.DirEntry[str]) -> StoredFile | None:
         return StoredFile(entry.name, found.st_size, None)
 
 
-@contextlib.contextmanager
-def _explain_errors(verb: str, location: str) -> Iterator[None]:
-    try:
-        yield
-    except BrokenPipeError:
-        raise
-    except OSError as error:
-        status = ExitStatus.ACCESS_DENIED if isinstance(error, PermissionError) else ExitStatus.FAILED
-        raise CommandFailed(f"can't {verb} {location}: {error.strerror or error}", status) from error
+def _may_be_planted(path: Path) -> bool:
+    """Return True for a stranger's file in a folder such as /tmp. The rule is that of Linux's `protected_regular`."""
+    if not path.is_file():
+        return False
+    folder, shared = path.parent.stat(), stat.S_ISVTX | stat.S_IWOTH
+    return folder.st_mode & shared == shared and path.lstat().st_uid not in (os.geteuid(), folder.st_uid)

@@ -1,13 +1,17 @@
 """The result of `backup`, `restore` and `--verify`."""
 
+import contextlib
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
 from sharedlogkv.cli.backup.header import Header
+from sharedlogkv.cli.backup.locations import Location
+from sharedlogkv.cli.backup.replaced_files import keep_copy
 from sharedlogkv.cli.backup.storage import LocalStorage
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.files.store_data import recognise_data
 from sharedlogkv.cli.options.backups import LocationArguments
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import escape_text, format_count, format_size, shorten
@@ -82,16 +86,25 @@ def show_result(
         streams.write_lines([escape_text(line)])
     if arguments.result_file is not None:
         check_result_file(arguments)  # it may be the new backup itself
-        try:
-            parse_path(arguments.result_file).write_text(json.dumps(document) + "\n")
-        except OSError as error:
-            raise CommandFailed(f"can't write {arguments.result_file}: {error.strerror}") from error
+        _write_result(arguments.result_file, document)
+
+
+def _write_result(path: str, document: Mapping[str, Any]) -> None:
+    """Write into the file itself, because the caller may hold it open. So it also keeps its readers."""
+    beginning, head = b'{"location"', None
+    with contextlib.suppress(CommandFailed):
+        head = LocalStorage().read_head(path, len(beginning))
+    if head and head != beginning and not path.startswith(("/dev/", "/proc/")):
+        streams.note(keep_copy(Location(LocalStorage(), path), "was no result"))
+    try:
+        parse_path(path).write_text(json.dumps(document) + "\n")
+    except OSError as error:
+        raise CommandFailed(f"can't write {path}: {error.strerror}") from error
 
 
 def check_result_file(arguments: LocationArguments) -> None:
-    """Raise `CommandFailed` if `--result-file` would replace a file that is no earlier result."""
-    path, beginning = arguments.result_file, b'{"location"'
-    if path is None or path.startswith("/dev/"):
-        return
-    if LocalStorage().read_head(path, len(beginning)) not in (None, b"", beginning):
-        raise CommandFailed(f"--result-file would replace {path}, which is no result; name another", ExitStatus.USAGE)
+    """Raise `CommandFailed` if `--result-file` would replace a backup or the log of a store."""
+    if (path := arguments.result_file) is not None and (kind := recognise_data(parse_path(path))):
+        raise CommandFailed(
+            f"--result-file would replace {path}, which is {kind.value}; name another", ExitStatus.USAGE
+        )

@@ -1,7 +1,7 @@
 """The commands that save, load and move a whole store."""
 
 import argparse
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any, Final, Literal
 
@@ -20,17 +20,20 @@ _ENCRYPTION_OPTIONS: Final = {
     "--clone-key": "clone_key",
     "--plaintext": "plaintext",
 }
-_LOCATION_OPTIONS: Final = {
-    **_ENCRYPTION_OPTIONS,
-    "--identity": "identity_files",
+_STORE_OPTIONS: Final = {
     "--at": "at",
     "--consistency": "consistency",
     "--keep": "keep_count",
     "--keep-for": "keep_for",
     "--replace": "replace",
+    "--allow-empty": "allow_empty",
+}
+_LOCATION_OPTIONS: Final = {
+    **_ENCRYPTION_OPTIONS,
+    **_STORE_OPTIONS,
+    "--identity": "identity_files",
     "--store": "of_store",
     "--before": "before",
-    "--allow-empty": "allow_empty",
     "--result-file": "result_file",
     "--verify": "verify",
 }
@@ -66,7 +69,7 @@ def _add_backup(command: Parser) -> None:
     add("--keep", dest="keep_count", metavar="N", type=types.parse_positive, help="keep the store's N newest backups")
     summary = "keep the backups of this time, such as 30d; with --keep, those that either option keeps"
     add("--keep-for", metavar="DURATION", type=types.parse_keep_for, help=summary)
-    add("--replace", action="store_true", help="replace a backup that may have data which the new one lacks")
+    add("--replace", action="store_true", help="replace any backup, and keep no copy of a fuller one")
     add_recipients(command)
     summary = "for the operator's clones: encrypt to this identity, which is created if missing"
     add("--clone-key", metavar="FILE", type=types.parse_location, help=summary)
@@ -100,13 +103,27 @@ def _add_backup_results(command: Parser) -> None:
     command.add_argument("--result-file", metavar="FILE", help="also write the result to this file, as JSON")
 
 
-def _finish_location(arguments: argparse.Namespace, _words: Sequence[str]) -> None:
+def _list_given(arguments: argparse.Namespace, options: Mapping[str, str]) -> list[str]:
+    values = {option: vars(arguments).get(name) for option, name in options.items()}
+    return [option for option, value in values.items() if value is not None and value is not False]
+
+
+def _warn_of_store_options(arguments: argparse.Namespace, words: Sequence[str]) -> None:
+    typed = [word.partition("=")[0] for word in words]
+    connection = [each for each in ("--url", "--token-file", "--ca-file", "--cert-file", "--key-file") if each in typed]
+    for option in _list_given(arguments, _STORE_OPTIONS | {"--no-users": "no_users"}) + connection:
+        streams.warn_unused(option, "this command only reads backups")
+
+
+def _finish_location(arguments: argparse.Namespace, words: Sequence[str]) -> None:
     if arguments.location is None:
-        for option, name in _LOCATION_OPTIONS.items():
-            if vars(arguments).get(name) not in (None, False):
-                raise UsageError(f"{option} needs the location of a backup")
+        if given := _list_given(arguments, _LOCATION_OPTIONS):
+            raise UsageError(f"{given[0]} needs the location of a backup")
+        if vars(arguments).get("no_users"):
+            streams.warn_unused("--no-users", "--cancel restores nothing")
         arguments.location = ""
     if arguments.verify:
+        _warn_of_store_options(arguments, words)
         arguments.handler = Handler("backup.restore:verify_backup", Needs.NOTHING)
 
 
@@ -115,9 +132,8 @@ def _finish_backup(arguments: argparse.Namespace, words: Sequence[str]) -> None:
     if arguments.consistency == "eventual" and arguments.at is not None:
         raise UsageError("--consistency eventual saves a replica's present state; leave it out, or --at")
     if arguments.verify:
-        for option, name in _ENCRYPTION_OPTIONS.items():
-            if vars(arguments)[name]:
-                raise UsageError(f"{option} is for a new backup; --verify decrypts with --identity")
+        if given := _list_given(arguments, _ENCRYPTION_OPTIONS):
+            raise UsageError(f"{given[0]} is for a new backup; --verify decrypts with --identity")
     elif arguments.of_store is not None or arguments.before is not None:
         raise UsageError("--store and --before choose an existing backup; use them with `restore` or --verify")
     elif arguments.identity_files:
@@ -192,6 +208,7 @@ COMMANDS: Final = (
         Handler("backup.listing:list_backups", Needs.NOTHING),
         ListingArguments,
         _add_folder,
+        _warn_of_store_options,
         takes_store=False,
     ),
     Command(

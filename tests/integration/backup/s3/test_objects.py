@@ -179,11 +179,17 @@ def test_a_store_comes_back_through_a_storage_that_falters(s3, start_store, slkv
     assert slkv(target.url, "get", "key").output == "value"
 
 
-def test_a_backup_replaces_no_object_that_is_not_a_backup(s3, start_store, slkv):
+def test_a_backup_keeps_a_copy_of_an_object_that_is_not_a_backup(s3, start_store, slkv):
     url = start_store().url
     assert slkv(url, "backup", URL).status == 0
     save()
-    assert (slkv(url, "backup", URL).status, s3.objects[KEY]) == (ExitStatus.CONDITION_FAILED, SMALL)
+    assert (slkv(url, "backup", URL).status, s3.objects[f"{KEY}.replaced-1"]) == (0, SMALL)
+
+
+def test_a_name_of_both_an_object_and_a_folder_means_the_object(s3, start_store, slkv):
+    url, bare = start_store().url, FOLDER.rstrip("/")
+    last = [slkv(url, "backup", target, "-o", "json") for target in (bare, FOLDER, bare)][-1]
+    assert (last.json()["location"], "both an object and a folder" in last.notes) == (bare, True)
 
 
 def test_a_folder_with_backups_needs_no_final_slash(s3, start_store, slkv):

@@ -12,7 +12,7 @@ from botocore.exceptions import ClientError
 from sharedlogkv.cli.backup.s3.attempts import Requests
 from sharedlogkv.cli.backup.s3.download import Download, fetch_head
 from sharedlogkv.cli.backup.s3.failures import BadAnswer, get_code, get_http_status
-from sharedlogkv.cli.backup.s3.upload import Upload
+from sharedlogkv.cli.backup.s3.upload import PART_BYTES, Upload
 from sharedlogkv.cli.backup.s3.urls import Address, parse_url
 from sharedlogkv.cli.backup.storage import StoredFile, Write
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
@@ -50,6 +50,13 @@ class S3Storage:
                 raise CommandFailed(f"can't create a temporary file: {error.strerror}; set TMPDIR") from error
             Download(self._requests, location, copy).run()
             yield copy
+
+    def copy(self, source: str, location: str) -> None:
+        """See `Storage`. S3's own CopyObject ends at 5 GiB."""
+        with self.open(source) as file, self.create(location) as write:
+            file.seek(0)
+            while part := file.read(PART_BYTES):
+                write(part)
 
     def has_file(self, location: str) -> bool:
         """See `Storage`."""

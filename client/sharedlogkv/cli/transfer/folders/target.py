@@ -12,12 +12,15 @@ import errno
 import fcntl
 import os
 import shutil
-import stat
 import tempfile
 from collections.abc import Callable, Iterable, Iterator
+from pathlib import Path
 from typing import Final
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.files.errors import explain_errors
+from sharedlogkv.cli.files.replacement import move_file
+from sharedlogkv.cli.files.store_data import may_be_backup, protect_data
 from sharedlogkv.cli.transfer.folders import names
 from sharedlogkv.cli.transfer.folders.writer import FolderWriter
 from sharedlogkv.cli.transfer.spool import open_spool
@@ -35,12 +38,14 @@ class FolderTarget:
     Attributes:
         losses: the files that the export replaces or deletes, each with the sign `~` or `-`.
         stale: the number of files and folders that stay, although no key belongs to them.
+        backups: the backups that stay in spite of `--prune`.
         is_half_done: True while the folder has files of two states.
     """
 
     def __init__(self, root: bytes, staging: bytes, stack: contextlib.ExitStack, *, is_half_done: bool) -> None:
         self.losses = stack.enter_context(open_spool())
         self.stale = 0
+        self.backups: list[str] = []
         self.is_half_done = is_half_done
         self._root = root + b"/"
         self._staging = staging + b"/"
@@ -67,14 +72,14 @@ class FolderTarget:
             advance()
 
     def compare(self, advance: Callable[[], None], *, prunes: bool) -> None:
-        """Find the losses. Raises `CommandFailed` if a folder that must stay has the place of a file."""
+        """Find the losses. Raises `CommandFailed` if a file or a folder that must stay is in the way."""
         if os.path.exists(self._root):
             self._compare(b"", advance, prunes=prunes, in_the_way=None)
 
     def _compare(self, folder: bytes, advance: Callable[[], None], *, prunes: bool, in_the_way: bytes | None) -> None:
         if folder.count(b"/") > _DEPTH_LIMIT:
-            raise CommandFailed(f"{self._show(folder)} is nested more than {_DEPTH_LIMIT} deep; remove it")
-        with os.scandir(self._root + folder) as entries:
+            raise CommandFailed(f"{self._locate(folder)} is nested more than {_DEPTH_LIMIT} deep; remove it")
+        with explain_errors("read", str(self._locate(folder))), os.scandir(self._root + folder) as entries:
             for entry in entries:
                 path = folder + entry.name
                 if entry.name.lower() == names.GIT or path == names.UNFINISHED:
@@ -87,11 +92,25 @@ class FolderTarget:
                     if entry.is_file(follow_symlinks=False) and _is_equal(entry.path, self._staging + path):
                         self._unchanged.add(path)
                     else:
-                        self.losses.add(path, _REPLACE)
-                elif prunes or os.path.lexists(self._staging + path):  # a folder, or another spelling, needs its place
-                    self.losses.add(path, _DELETE)
+                        self._lose(path, _REPLACE)
                 else:
-                    self.stale += 1
+                    is_needed = os.path.lexists(self._staging + path)  # by a folder, or by another spelling
+                    self._compare_surplus(path, prunes=prunes, in_the_way=path if is_needed else in_the_way)
+
+    def _compare_surplus(self, path: bytes, *, prunes: bool, in_the_way: bytes | None) -> None:
+        if not prunes and in_the_way is None:
+            self.stale += 1
+        elif not may_be_backup(self._locate(path)):
+            self._lose(path, _DELETE)
+        elif in_the_way is None:
+            self.backups.append(os.fsdecode(path))
+        else:
+            raise self._build_conflict(in_the_way, f"{os.fsdecode(path)} is a backup, so move it away")
+
+    def _lose(self, path: bytes, sign: bytes) -> None:
+        if not self._locate(path).is_symlink():
+            protect_data(self._locate(path))
+        self.losses.add(path, sign)
 
     def _compare_folder(
         self, path: bytes, advance: Callable[[], None], *, prunes: bool, in_the_way: bytes | None
@@ -107,11 +126,11 @@ class FolderTarget:
         self._compare(path + b"/", advance, prunes=prunes, in_the_way=in_the_way)
 
     def _build_conflict(self, path: bytes, advice: str) -> CommandFailed:
-        problem = f"nothing was written, because a key needs the place of the folder {self._show(path)}"
+        problem = f"nothing was written, because a key needs the place of {self._locate(path)}"
         return CommandFailed(f"{problem}; {advice}", ExitStatus.CONDITION_FAILED)
 
     def commit(self, advance: Callable[[], None]) -> None:
-        """Delete and replace the losses, and add the other files. A replaced file keeps its mode."""
+        """Delete and replace the losses, and add the other files."""
         self.is_half_done = True
         for path, sign in self.losses.read_items():
             if sign == _DELETE:
@@ -125,10 +144,8 @@ class FolderTarget:
             if path in self._unchanged:
                 os.unlink(self._staging + path)
             elif moved is None or not path.startswith(moved + b"/"):
-                with self._open_nearest(path) as (parent, name, moved):
-                    if moved in self.losses:
-                        _copy_mode(name, parent, self._staging + moved)
-                    os.rename(self._staging + moved, name, dst_dir_fd=parent)
+                with self._open_nearest(path) as (parent, _, moved):
+                    move_file(Path(os.fsdecode(self._staging + moved)), self._locate(moved), parent=parent)
             advance()
         self.is_half_done = False
 
@@ -138,19 +155,18 @@ class FolderTarget:
         parts, depth = path.split(b"/"), 0
         descriptor = os.open(self._root, _OPEN_FOLDER)
         try:
-            with contextlib.suppress(FileNotFoundError):
-                for folder in parts[:-1]:
-                    descriptor, outer = os.open(folder, _OPEN_FOLDER, dir_fd=descriptor), descriptor
-                    os.close(outer)
-                    depth += 1
-            yield descriptor, parts[depth], b"/".join(parts[: depth + 1])
-        except OSError as error:
-            raise OSError(error.errno, error.strerror, self._root + path) from error
+            with explain_errors("write", os.fsdecode(self._root + path)):
+                with contextlib.suppress(FileNotFoundError):
+                    for folder in parts[:-1]:
+                        descriptor, outer = os.open(folder, _OPEN_FOLDER, dir_fd=descriptor), descriptor
+                        os.close(outer)
+                        depth += 1
+                yield descriptor, parts[depth], b"/".join(parts[: depth + 1])
         finally:
             os.close(descriptor)
 
-    def _show(self, path: bytes) -> str:
-        return os.fsdecode(self._root + path)
+    def _locate(self, path: bytes) -> Path:
+        return Path(os.fsdecode(self._root + path))
 
 
 def _is_equal(present: bytes, staged: bytes) -> bool:
@@ -164,12 +180,6 @@ def _is_equal(present: bytes, staged: bytes) -> bool:
             return old.read() == new.read()
     except PermissionError:
         return False
-
-
-def _copy_mode(name: bytes, parent: int, staged: bytes) -> None:
-    with contextlib.suppress(FileNotFoundError):
-        if stat.S_ISREG(mode := os.stat(name, dir_fd=parent, follow_symlinks=False).st_mode):
-            os.chmod(staged, mode & 0o777)
 
 
 def _remove_if_empty(name: bytes, parent: int | None = None) -> None:

@@ -1,0 +1,1 @@
+"""The rules for local files that all commands share."""

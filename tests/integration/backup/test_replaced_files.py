@@ -1,0 +1,68 @@
+"""`slkv backup FILE` over an existing file."""
+
+import pytest
+
+from sharedlogkv.cli.backup.file_format import BackupWriter
+from sharedlogkv.cli.errors import Signalled
+from tests.integration.backup.s3.transfers import FOLDER
+from tests.support.mock_s3 import mock_s3
+from tests.support.replica.contents import fill
+from tests.support.transfer import read_tree, write_tree
+
+
+@pytest.fixture(params=["local", pytest.param("s3", marks=pytest.mark.slow)])
+def folder(request, tmp_path):
+    if request.param == "local":
+        yield f"{tmp_path}/"
+    else:
+        with mock_s3():
+            yield FOLDER
+
+
+def test_a_nightly_job_goes_on_and_keeps_the_fullest_and_the_latest_loss(start_store, slkv, folder):
+    url, file = start_store().url, f"{folder}nightly.slkv.gz"
+
+    def count_keys(suffix):
+        return slkv(url, "backup", "--verify", file + suffix, "-ojson").json()["keys"]
+
+    for keys, copy in [(2, None), (0, 1), (0, None), (30, None), (1, 2), (1, None), (0, 1)]:
+        slkv(url, "del", "--prefix", "key/")
+        if keys:
+            fill(url, keys)
+        warnings = slkv(url, "backup", file, "-ojson").json()["warnings"]
+        assert [f"kept as {file}.replaced-{copy}" in each for each in warnings] == [True] * bool(copy)
+    assert [*map(count_keys, ["", ".replaced-1", ".replaced-2"])] == [0, 1, 30]
+    assert len(slkv(url, "backups", folder, "-ojson").json()["backups"]) == 1
+
+
+def test_the_backup_of_another_store_is_kept_unless_replace_is_given(start_store, slkv, tmp_path):
+    first, other, path = start_store().url, start_store().url, tmp_path / "a"
+    path.touch()
+    assert "replaced" not in slkv(first, "backup", path).notes
+    assert "replaced the backup of" in slkv(other, "backup", path, "--replace").notes
+    (old,) = read_tree(tmp_path).values()
+    assert slkv(first, "backup", path).status == 0
+    assert read_tree(tmp_path)["a.replaced-1"] == old
+
+
+def test_other_files_are_kept_and_their_copies_do_not_pile_up(start_store, slkv, tmp_path):
+    url = start_store().url
+    for night in (b"1", b"2", b"3"):
+        write_tree(tmp_path, {"a": night, "result": night})
+        assert slkv(url, "backup", tmp_path / "a", "--result-file", tmp_path / "result").status == 0
+    assert [path.read_bytes() for path in sorted(tmp_path.glob("*.*"))] == [b"1", b"3"] * 2
+
+
+def test_a_copy_that_is_impossible_gets_a_warning(start_store, slkv, tmp_path):
+    (path := tmp_path / ("n" * 255)).write_text("pending")
+    assert "no copy is kept" in slkv(start_store().url, "backup", path, "-ojson").json()["warnings"][0]
+
+
+def test_an_interrupted_backup_changes_no_file(start_store, slkv, tmp_path, monkeypatch):
+    def interrupt(_):
+        raise Signalled(2)
+
+    monkeypatch.setattr(BackupWriter, "finish", interrupt)
+    with pytest.raises(Signalled):
+        slkv(start_store().url, "backup", write_tree(tmp_path, {"a": b"old"}) / "a")
+    assert read_tree(tmp_path) == {"a": b"old"}
