@@ -185,12 +185,14 @@ class PastOutOfReach(ReplicaError):
     """The log no longer has the state at a moment or a revision.
 
     `oldest_time` is the oldest moment in reach, in RFC 3339; None if later moments may be refused too.
+    `was_empty` is True if the moment is known to be before the store's first record.
     """
 
-    def __init__(self, wanted: str, cause: str, oldest_time: str | None = None) -> None:
+    def __init__(self, wanted: str, cause: str, oldest_time: str | None = None, *, was_empty: bool = False) -> None:
         oldest = "" if oldest_time is None else f"; the oldest moment that the log has now is {oldest_time}"
         super().__init__(f"{wanted} is out of reach: {cause}{oldest}")
         self.oldest_time = oldest_time
+        self.was_empty = was_empty
 
 
 class Overloaded(ReplicaError):

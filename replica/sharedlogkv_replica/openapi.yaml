@@ -261,6 +261,7 @@ paths:
           headers: &page-headers
             Date: {$ref: "#/components/headers/Date"}
             SLKV-Filter: {$ref: "#/components/headers/Filter"}
+            SLKV-Doubt: {$ref: "#/components/headers/Doubt"}
             SLKV-Token: {$ref: "#/components/headers/ReadToken"}
             SLKV-Lag-Ms: {$ref: "#/components/headers/Lag"}
             Cache-Control: {$ref: "#/components/headers/Revalidate"}
@@ -1239,6 +1240,11 @@ components:
       schema: {$ref: "#/components/schemas/Duration"}
 
   headers:
+    Doubt:
+      description: |
+        Why the state at a past `revision` may lack keys. Absent unless the log's beginning was given up. The status 404
+        for one key can have it too.
+      schema: {type: string}
     Filter:
       description: |
         A hash of the parts of the range that the caller may read. Absent if the caller may read the whole range. If it
@@ -1522,6 +1528,8 @@ components:
         expiries:
           description: For keys with a time to live of their own, the `id` of the lease and the `time` of its expiry.
           type: array
+        doubt: {description: "Why the state may lack keys or be of another moment; absent if it is proven.", type: string}
+        oldestTime: {description: "With `doubt`, the oldest moment without one.", type: string, format: date-time}
         newestTime: {description: The time of the log's last record., type: string, format: date-time}
         revision: {$ref: "#/components/schemas/Revision"}
         error: {$ref: "#/components/schemas/Problem"}
@@ -1880,6 +1888,9 @@ components:
         detail:
           description: Description of this occurrence, for people.
           type: string
+        wasEmpty:
+          description: Only with `oldestTime`. True if the moment is known to be before the store's first record.
+          type: boolean
         oldestTime:
           description: Only with `history-gone` from `/v1/past`. The oldest moment that works, if there is one.
           type: string

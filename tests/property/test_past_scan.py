@@ -72,6 +72,7 @@ class TimedLog:
                 between()
         present = {key: found for key, found in state.items() if found[1] is not None}
         horizon_ms = self.now_ms - lag_ms
+        self.last_scan = scan
         self.refusal = scan.find_refusal(horizon_ms=horizon_ms, is_end_young=True)
         oldest_ms = None if self.refusal is None else scan.find_oldest_ms(horizon_ms=horizon_ms)
         return oldest_ms, scan.revision, present
@@ -178,3 +179,12 @@ def test_a_scan_returns_only_its_range(seed):
 
 def test_a_moment_before_the_first_record_is_out_of_reach():
     assert TimedLog(Random(1), is_led=True, compacts=False).scan(ScanTarget(time_ms=999))[0] == 1000
+
+
+@given(st.integers(), st.booleans())
+def test_a_scan_agrees_with_an_unchanged_key_exactly_if_a_damaged_record_has_spared_it(seed, is_led):
+    random = Random(seed)
+    log = TimedLog(random, is_led=is_led, compacts=False)
+    _, _, state = log.scan(ScanTarget(revision=log.written.revision), damaged=random.randrange(log.broker.end))
+    for key, found in log.written.state_at(log.written.revision).items():
+        assert log.last_scan.agrees_with(key, found[0]) == (state.get(key) == found)

@@ -127,7 +127,7 @@ async def _read_snapshot(store: Store, arguments: ListArguments) -> Snapshot:
                 raise
     from sharedlogkv.cli.past.reading import open_past  # noqa: PLC0415 -- it would slow each start
 
-    with open_past(store, scope) as past:
+    with open_past(store, scope, accepts_doubt=True) as past:
         state, items = await past.read_state(at), list[Item]()
         async for key, document in state:
             if len(items) == arguments.limit or (arguments.end is not None and key >= arguments.end):

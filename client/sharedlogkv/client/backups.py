@@ -9,8 +9,6 @@ from sharedlogkv.client.errors import HistoryGone, Refused, StoreError, Unavaila
 from sharedlogkv.client.messages import Query, Request, percent_encode
 from sharedlogkv.client.model import PAGE_ITEMS, Consistency, Json
 from sharedlogkv.client.past.pages import Page, ask_page, read_pages
-from sharedlogkv.client.past.reader import Past
-from sharedlogkv.client.past.sources import Point
 from sharedlogkv.client.past.states import State
 from sharedlogkv.client.store import Store
 from sharedlogkv.client.transport import Transport
@@ -40,6 +38,7 @@ class Content(NamedTuple):
     items: AsyncIterator[Page]
     leases: AsyncIterator[Page]
     lacks_past_leases: bool = False
+    is_doubtful: bool = False
 
 
 class BackupSource:
@@ -87,18 +86,17 @@ class BackupSource:
         query = {"revision": revision, "limit": PAGE_ITEMS, "consistency": "eventual"}
         return list((await ask_page(self._transport, _KEYS_PATH, query)).json()["items"])
 
-    async def read_content(self, past: Past, present: Present, point: Point | None) -> Content:
-        """Return the content at `point`; None is the present. The log is asked first: only it has past leases."""
+    async def read_content(self, state: State, present: Present) -> Content:
+        """Return the content of a state of all keys. Only a state from the log has past leases."""
         leases = read_pages(self._transport, _LEASES_PATH, {"consistency": present.consistency})
-        if point is None:
-            state = State(past.sources, present.document["revision"])
-            return Content(state.revision, present.document["keys"], state.read_pages(_KEYS_PATH), leases)
-        state, is_leased = await past.read_logged_state(point), False
-        if (log := state.log) is not None:
-            return Content(log.revision, log.count_keys(), log.read_pages("items"), log.read_pages("leases"))
-        async for _, item in state:
-            is_leased = is_leased or "lease" in item
-        return Content(state.revision, state.keys, state.read_pages(_KEYS_PATH), leases, lacks_past_leases=is_leased)
+        keys, is_leased = present.document["keys"], False
+        if state.log is not None:
+            keys, leases = state.log.count_keys(), state.log.read_pages("leases")
+        elif state.revision != present.document["revision"]:
+            async for _, item in state:
+                is_leased = is_leased or "lease" in item
+            keys = state.keys
+        return Content(state.revision, keys, state.read_pages(_KEYS_PATH), leases, is_leased, bool(state.doubt))
 
     def read_memory(self, present: Present) -> Content:
         """Return the content in the memory of a pinned replica. The log may be damaged, so it never supplies a page."""

@@ -26,6 +26,7 @@ from sharedlogkv.client.retries import (
     Call,
     Endpoints,
     backoff_seconds,
+    logger,
 )
 from sharedlogkv.inputs.saved import to_utf8
 from sharedlogkv.inputs.store_access import DEFAULT_URL
@@ -47,6 +48,8 @@ again. A keepalive gets 20 attempts before its holder gives up, so with two repl
 
 LARGE_BODY_BYTES: Final = 1 << 20
 """A larger body is streamed after `100 Continue`. Otherwise a refusal could break the upload, and be lost with it."""
+
+DOUBT_MESSAGE: Final = "warning: this past state may be wrong, or lack keys: %s"
 
 _KEY_PATH: Final = re.compile(r"/v1/kv(/|$)")
 _NOT_TLS: Final = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE")
@@ -263,6 +266,8 @@ class Transport:
             self.observe(response.headers["SLKV-Token"])
         elif response.status < 300 and needs_token:  # for example the login page of a proxy
             raise OutcomeUnknown(f"the answer of {url} has no SLKV-Token; check the URL and any proxy")
+        if doubt := response.headers.get("SLKV-Doubt"):
+            logger.warning(DOUBT_MESSAGE, doubt)
         if (lag_ms := response.headers.get("SLKV-Lag-Ms", "")).isdecimal():
             self.lag_seconds = int(lag_ms) / 1000
 

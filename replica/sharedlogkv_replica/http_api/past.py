@@ -4,7 +4,7 @@
 |---|---|
 | `{"end":900}` | first |
 | `{"position":250,"items":[],"origins":[],"leases":[],"expiries":[]}` | for each part with changes, and each second |
-| `{"revision":812,"newestTime":"..."}` | last, if the changes so far are the wanted state |
+| `{"revision":812,"newestTime":"..."}` | last, if the changes so far are the wanted state; with `doubt` if unproven |
 | `{"error":{...}}` | last otherwise |
 """
 
@@ -74,7 +74,12 @@ async def _make_lines(read: PastRead) -> AsyncGenerator[Lines, None]:
     async with contextlib.aclosing(read.read_steps()) as steps:
         async for step in steps:
             yield Lines([_describe_step(step)], is_progress=not (step.changes or step.leases or step.expiries))
-    yield Lines([{"revision": read.revision, "newestTime": format_time(read.newest_ms)}], is_last=True)
+    last: JsonObject = {"revision": read.revision, "newestTime": format_time(read.newest_ms)}
+    if read.doubt is not None:
+        last["doubt"] = read.doubt.cause
+        if read.doubt.oldest_time is not None:
+            last["oldestTime"] = read.doubt.oldest_time
+    yield Lines([last], is_last=True)
 
 
 def _describe_step(step: ScanStep) -> JsonObject:

@@ -35,6 +35,7 @@ class ReadEndpoints:
     def __init__(self, service: Service, pipeline: ReadPipeline) -> None:
         self._state = service.state
         self._reads = service.reads
+        self._past = service.past
         self._watches = service.watches
         self._watch = watch.WatchEndpoint(service.watches, service.state)
         self._pipeline = pipeline
@@ -102,7 +103,14 @@ class ReadEndpoints:
         lookup = self._reads.get(request, key) if revision is None else self._reads.get_at(request, key, revision)
         if lookup is None:
             return self._answer_value(request, key, formats, revision)
-        return self._render_lookup(request, lookup, formats)
+        response = self._render_lookup(request, lookup, formats)
+        if lookup.found is None:  # a loss of the log's beginning falsifies no value that is left
+            response.headers += self._doubt_header(revision)
+        return response
+
+    def _doubt_header(self, revision: Revision | None) -> bytes:
+        doubt = "" if revision is None else self._past.doubt_history(revision)
+        return b"SLKV-Doubt: %b\r\n" % doubt.encode() if doubt else b""
 
     def _render_lookup(self, request: Request, lookup: Lookup, formats: values.Formats) -> Response:
         state = state_headers(self._state)
@@ -137,4 +145,5 @@ class ReadEndpoints:
         if isinstance(page, KeyPageQuery):
             return self._pipeline.defer(request, functools.partial(self._render_page, request, page, whole_range))
         headers = state_headers(self._state) + listing.filter_header(request.require_caller(), whole_range)
+        headers += self._doubt_header(query.revision)
         return Response(200, FRESHNESS + JSON_TYPE + headers, listing.render_page(page))

@@ -367,7 +367,7 @@ def report_error(error: BaseException) -> Response:
     if isinstance(error, errors.PastOutOfReach):
         if error.oldest_time is None:
             return problem("history-gone", str(error))
-        return problem("history-gone", str(error), oldestTime=error.oldest_time)
+        return problem("history-gone", str(error), oldestTime=error.oldest_time, wasEmpty=error.was_empty)
     slug = _SLUGS.get(type(error))
     if slug is not None:
         return problem(slug, str(error))

@@ -2,15 +2,19 @@
 
 A read scans the whole log, and passes on the changes before its point. The client keeps the last change of each key, so
 the replica needs no memory for the state. A read of changes scans the whole log too, and has the same limits.
+
+A plausible state that the log can't prove comes with a *doubt*. It must have each present key that has not changed
+since its point. So an undo to it removes only values written after the point, as an undo to the true state does.
 """
 
 import contextlib
+import itertools
 import math
 from collections.abc import AsyncGenerator, Callable, Iterator
 from typing import Final, NamedTuple, final
 
 from sharedlogkv_replica.aio import clock, idle, long_work
-from sharedlogkv_replica.core.access.authorization import Action, KeyRange, allowed_ranges
+from sharedlogkv_replica.core.access.authorization import Action, KeyRange, allowed_ranges, key_end
 from sharedlogkv_replica.core.changes.moments import Moment, find_revision_at
 from sharedlogkv_replica.core.past.change_scan import ChangeScan, Hole, HoleCause
 from sharedlogkv_replica.core.past.hidden_changes import HiddenChanges
@@ -45,6 +49,18 @@ STEP_BYTES: Final = 256 << 10
 """After this many records, or values of this size, a scan lets other work run."""
 
 
+_BEFORE_START: Final = (
+    "it is before this replica's start, and the store may have had keys that the log's beginning lacks"
+)
+
+
+class Doubt(NamedTuple):
+    """The reason why a state is not proven, and `PastOutOfReach.oldest_time`."""
+
+    cause: str
+    oldest_time: str | None = None
+
+
 class Oldest(NamedTuple):
     """The oldest state for which a replica can vouch: its revision, and its time in milliseconds since the epoch."""
 
@@ -66,11 +82,9 @@ def find_oldest_served(replica: Replica) -> Oldest:
 
 
 def require_true_history(replica: Replica, revision: Revision) -> None:
-    """Raise `HistoryGone` if the history in memory may lack keys that the store had at a past revision."""
-    lacks_records = replica.state.has_skipped_records or replica.state.lacks_records
-    oldest_revision = replica.revision if lacks_records else find_oldest_served(replica).revision
-    if revision < oldest_revision:
-        raise HistoryGone(revision, max(oldest_revision, replica.history.oldest_exact_revision))
+    """Raise `HistoryGone` for a past revision if this replica lacks records, which others may have."""
+    if (replica.state.has_skipped_records or replica.state.lacks_records) and revision < replica.revision:
+        raise HistoryGone(revision, max(replica.revision, replica.history.oldest_exact_revision))
 
 
 def find_revision_in_history(replica: Replica, moment: Moment) -> Revision:
@@ -105,6 +119,10 @@ class PastReads:
         self.guard.require(call, Action.READ, key_range)
         self.require_room(call)
         return PastRead(self, call, target, key_range)
+
+    def doubt_history(self, revision: Revision) -> str:
+        """Return why the history in memory may lack keys that the store had at a revision; empty if it can't."""
+        return _BEFORE_START if revision < find_oldest_served(self.replica).revision else ""
 
     def open_changes(
         self,
@@ -168,9 +186,11 @@ class PastRead:
 
     Attributes:
         end: the position at which the scan ends.
+        doubt: None if the state is proven, once `read_steps` has ended.
     """
 
     def __init__(self, reads: PastReads, call: Call, target: ScanTarget, key_range: KeyRange) -> None:
+        self.doubt: Doubt | None = None
         self.end = reads.replica.position
         self._reads = reads
         self._call = call
@@ -208,46 +228,66 @@ class PastRead:
 
         try:
             with reads.count_scan(self._call):
-                await self._require_beginning()
                 async with contextlib.aclosing(reads.read_log(self._call, self.end, require_rights)) as parts:
                     async for part in parts:
                         yield self._scan.add(part)
         except LogTruncated:
-            await self._require_beginning()
+            if loss := await self._find_loss():
+                raise PastOutOfReach(self._format_target(), loss) from None
             raise
-        await self._require_in_reach()
+        await self._judge()
 
-    async def _require_beginning(self) -> None:
-        """Raise `PastOutOfReach` if the log has lost its beginning. A scan would take this loss for compaction."""
+    async def _find_loss(self) -> str:
+        """Return which records the log has lost; empty if none. A scan takes such a loss for compaction."""
         replica = self._reads.replica
         if (beginning := await replica.log.beginning()) > replica.log_monitor.first_offset:
-            cause = f"the log has lost its records before offset {beginning}, and with them keys (BeginningLost)"
-            raise PastOutOfReach(self._format_target(), cause)
-        if replica.state.evidence.is_log_suspect:
-            raise PastOutOfReach(self._format_target(), "the log has lost records, and with them keys (LogDamaged)")
+            return f"the log has lost its records before offset {beginning}, and with them keys (BeginningLost)"
+        is_damaged = replica.state.evidence.is_log_suspect
+        return "the log has lost records, and with them keys (LogDamaged)" if is_damaged else ""
 
-    async def _require_in_reach(self) -> None:
+    async def _judge(self) -> None:
+        """Set `doubt`, or raise `PastOutOfReach`."""
         replica, scan, target = self._reads.replica, self._scan, self._target
         if scan.revision < self._start or self._hidden.missing_keys:
             cause = f"it needs changes up to revision {self._start}, which historyStarts hides; ask an admin"
             raise PastOutOfReach(self._format_target(), cause)
-        await self._require_beginning()
+        loss = await self._find_loss()
         description = await replica.log.describe()  # it also fails if the log was replaced
         lag_ms, ahead_ms = description.compaction_lag_seconds * 1000, self._measure_clock_ms(description)
         horizon_ms = int(clock.unix_seconds() * 1000 - lag_ms)
         is_end_young = self._end_ms > horizon_ms or await replica.log.end() == self.end
-        refusal = scan.find_refusal(horizon_ms=horizon_ms + ahead_ms, is_end_young=is_end_young)
-        if refusal in (ScanRefusal.DAMAGED, ScanRefusal.AMBIGUOUS):
-            raise PastOutOfReach(self._format_target(), refusal.value)
-        served = self._oldest_served
-        if scan.revision < served.revision or (target.time_ms is not None and target.time_ms < served.time_ms):
-            cause = "it is before this replica's start, and the store may have had keys that the log's beginning lacks"
-        elif refusal is not None:
-            cause = refusal.value
-        else:
+        horizon_ms += ahead_ms
+        doubt = Doubt(loss) if loss else self._find_doubt(horizon_ms, is_end_young=is_end_young)
+        if doubt is None or (scan.is_before_creation and target.revision == 0):
             return
-        oldest_ms = max(served.time_ms, scan.find_oldest_ms(horizon_ms=horizon_ms + ahead_ms))
-        raise PastOutOfReach(self._format_target(), cause, format_time(oldest_ms))
+        if not (scan.is_plausible(horizon_ms=horizon_ms) and await self._agrees_with_map()):
+            # An early moment stays an error: with a mistyped date, the undo of release 0.2 would delete all keys.
+            raise PastOutOfReach(self._format_target(), *doubt, was_empty=scan.is_before_creation)
+        self.doubt = doubt
+
+    def _find_doubt(self, horizon_ms: int, *, is_end_young: bool) -> Doubt | None:
+        scan, served, time_ms = self._scan, self._oldest_served, self._target.time_ms
+        refusal = scan.find_refusal(horizon_ms=horizon_ms, is_end_young=is_end_young)
+        if refusal in (ScanRefusal.DAMAGED, ScanRefusal.AMBIGUOUS):
+            return Doubt(refusal.value)
+        oldest_time = format_time(max(served.time_ms, scan.find_oldest_ms(horizon_ms=horizon_ms)))
+        if scan.revision < served.revision or (time_ms is not None and time_ms < served.time_ms):
+            return Doubt(_BEFORE_START, oldest_time)
+        return None if refusal is None else Doubt(refusal.value, oldest_time)
+
+    async def _agrees_with_map(self) -> bool:
+        """Return whether the state has each present key that has not changed since its point."""
+        replica, (start, end) = self._reads.replica, self._key_range
+        while True:
+            await long_work.take_turn()
+            if replica.store.is_loading or replica.position < self.end:  # the map is being read again
+                return False
+            entries = itertools.islice(replica.store.scan_visible(start, end), STEP_RECORDS)
+            if not (part := [(key, rev) for key, (rev, _) in entries]):
+                return True
+            if not all(self._scan.agrees_with(key, rev) for key, rev in part):
+                return False
+            start = key_end(part[-1][0])
 
     def _measure_clock_ms(self, description: LogDescription) -> int:
         """Return how far the log's clock is ahead of ours. Without heartbeats, an old last record proves nothing."""

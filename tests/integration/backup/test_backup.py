@@ -216,8 +216,8 @@ def test_the_extremes_of_etcds_api_are_restored(start_store, slkv, tmp_path):
 def test_a_store_that_has_grown_beyond_its_size_limit_fits_an_equal_one(start_store, slkv, tmp_path):
     source, target = start_store(), start_store()
     fill(source.url, 100)
+    slkv(source.url, "backup", tmp_path)  # its read waits until the map has all writes
     target.service.replica.store.max_bytes = source.service.replica.store.size_bytes * 100 // 109
-    slkv(source.url, "backup", tmp_path)
     assert slkv(target.url, "restore", tmp_path).status == 0
 
 

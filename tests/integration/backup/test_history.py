@@ -176,7 +176,7 @@ def test_what_the_memory_has_beyond_the_log_is_shown_and_its_times_can_be_used(s
     assert (list_rows(result), result.notes) == (["put a 1", "put a 2", "put a 3"], "")
     first = re.search(LOCAL_TIME, result.output)[0]
     assert slkv(url, "get", "a", "--at", first).output == "1"
-    assert slkv(url, "get", "a", "--at", "3d").status == ExitStatus.HISTORY_GONE
+    assert slkv(url, "get", "a", "--at", "3d").status == ExitStatus.NOT_FOUND
     assert slkv(url, "undo", "a", "--to", first, "--yes").status == ExitStatus.OK
     assert slkv(url, "get", "a").output == "1"
 
@@ -195,7 +195,7 @@ def test_a_backup_reaches_as_far_as_an_undo(start_store, slkv, tmp_path):
         assert (result.json()["revision"], "has the present leases" in result.notes) == (points[0], True)
         header, *pages, _ = gzip.decompress(path.read_bytes()).splitlines()
         assert (json.loads(header)["expectedKeys"], pages) == (2, expected)
-    assert slkv(url, "backup", path, "--at", "3d", **ANN).status == ExitStatus.HISTORY_GONE
+    assert slkv(url, "backup", path, "--at", "3d", "--replace", "-o", "json", **ANN).json()["keys"] == 0
 
 
 def test_a_restored_store_shows_the_first_user_and_time_of_each_key(start_store, slkv, tmp_path):

@@ -1,4 +1,4 @@
-"""A past state is the true one or is refused, also if the log or the replica lacks records."""
+"""A past state is true, doubted or refused, also if the log or the replica lacks records."""
 
 import json
 import time
@@ -33,13 +33,13 @@ async def write(service, key, value=b"1"):
 
 
 async def read_past(service, point):
-    """Return the values at a point, or the text of the refusal."""
+    """Return the values at a point, or the text of the refusal or the doubt."""
     url = f"http://{LOOPBACK}:{service.server.port}/v1/past"
     async with aiohttp.request("GET", url, params={"at": point}) as answer:
         *steps, last = map(json.loads, (await answer.read()).splitlines())
     if "error" in last:
         return last["error"]["detail"]
-    return {item["key"]: item["value"] for step in steps for item in step.get("items", ())}
+    return last.get("doubt") or {item["key"]: item["value"] for step in steps for item in step.get("items", ())}
 
 
 def compact_all(broker):
@@ -63,6 +63,39 @@ def test_after_a_lost_beginning_no_command_takes_the_rest_of_the_log_for_the_pas
             assert f"lost its records before offset {cut}" in result.notes
     assert read_values(url) == {"apple": b"50", "pear": b"0.70"}
     assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.parametrize("write_mode", [WriteMode.LEADER, WriteMode.LEADERLESS])
+def test_keys_that_a_lost_beginning_has_spared_have_a_past_with_a_warning(start_store, slkv, caplog, write_mode):
+    url, service = start_store(history_bytes=1, write_mode=write_mode)
+    put(url, "lost", "1")
+    cut = service.broker.end
+    *_, revision = (put(url, key, "1") for key in ("app/same", "app/same", "app/a"))
+    moment = take_moment()
+    put(url, "app/a", "2")
+    put(url, "app/new", "2")
+    service.broker.delete_before(cut)
+    for point in (moment, revision):
+        caplog.clear()
+        assert slkv(url, "get", "app/a", "--at", point).output == "1"
+        assert "1 created, 1 changed, 0 deleted" in slkv(url, "diff", "--prefix=app/", "--from", point).notes
+        assert caplog.text.count("lack keys: the log has lost its records") == 2
+        assert slkv(url, "export", "-", "--prefix=app/", "--at", point).status == ExitStatus.HISTORY_GONE
+    if write_mode is WriteMode.LEADER:
+        assert slkv(url, "undo", "--prefix=app/", "--to", revision, "--yes").status == ExitStatus.OK
+        assert read_values(url) == {"lost": b"1", "app/same": b"1", "app/a": b"1"}
+
+
+def test_a_backup_that_may_lack_keys_keeps_the_file_that_it_replaces(start_store, slkv, tmp_path):
+    (url, service), path = start_store(history_bytes=1), tmp_path / "backup"
+    slkv(url, "del", "gone", "--if-version", put(url, "gone", "1"))
+    cut, revision = service.broker.end, put(url, "a", "1")
+    put(url, "a", "2")
+    assert slkv(url, "backup", path).status == ExitStatus.OK
+    replaced = path.read_bytes()
+    service.broker.delete_before(cut)
+    assert slkv(url, "backup", path, "--at", revision, "-o", "json").json()["revision"] == revision
+    assert replaced in [each.read_bytes() for each in tmp_path.iterdir()]
 
 
 def test_a_backup_has_the_keys_that_only_the_replica_still_has(start_store, slkv, tmp_path):
@@ -102,7 +135,12 @@ async def test_after_an_accepted_loss_the_past_begins_with_the_replica(write_mod
         for point in (revision, moment):
             assert "before this replica's start" in await read_past(new, point)
         for path in ("/v1/kv", "/v1/kv/pear"):
-            assert (await new.ask("GET", f"{path}?revision={revision}")).problem == "history-gone"
+            answer = await new.ask("GET", f"{path}?revision={revision}")
+            if write_mode is WriteMode.LEADER:
+                assert "replica's start" in answer.header("SLKV-Doubt")
+            else:  # only a leader's log refills the history
+                assert answer.problem == "history-gone"
+        assert (await new.ask("GET", f"/v1/kv/plum?revision={revision}")).header("SLKV-Doubt") is None
         take_moment()
         revision, moment = await write(new, "pear", b"2"), take_moment()
         await write(new, "fig")

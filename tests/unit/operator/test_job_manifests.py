@@ -127,6 +127,7 @@ def test_a_clone_only_reads_its_source_and_restores_with_its_own_login(source, o
     assert writer["command"] == ["slkv", "restore", "/scratch/source.slkv.gz", RESULT]
     assert read_variables(reader)["SLKV_TOKEN"] == f"{secret}/SLKV_TOKEN"
     assert read_variables(writer)["SLKV_TOKEN"] == "store-admin/SLKV_TOKEN"
+    assert ("SLKV_CLONE" in read_variables(reader)) == ("time" in source)
 
 
 @pytest.mark.parametrize("build", [build_backup_pod, build_restore_pod])

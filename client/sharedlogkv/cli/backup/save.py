@@ -1,5 +1,6 @@
 """The command `backup`: streams one revision of a store to its location."""
 
+import os
 import secrets
 from collections.abc import Sequence
 from dataclasses import replace
@@ -31,6 +32,7 @@ from sharedlogkv.client import Store
 from sharedlogkv.client.backups import BackupSource, Connect, Content, Present
 from sharedlogkv.client.consistency import read_latest, require_reached
 from sharedlogkv.client.model import PAGE_ITEMS, Json
+from sharedlogkv.client.past.states import State
 
 _NAME_CHARACTERS: Final = 300  # so that the first line stays within its limit
 
@@ -53,8 +55,12 @@ async def save_backup(store: Store, arguments: BackupArguments) -> None:
     header = _build_header(present, keys, now=datetime.now(UTC), is_past=arguments.at is not None)
     if folder is not None and header.store != NO_STORE:
         header = await _place_in_folder(source, folder, header, is_latest=present.consistency is not None)
-    with open_past(store, ALL_KEYS) as past:
-        content = await source.read_content(past, present, arguments.at)
+    with open_past(store, ALL_KEYS, accepts_doubt=arguments.at is not None) as past:
+        at = arguments.at
+        state = State(past.sources, header.revision) if at is None else await past.read_logged_state(at)
+        if state.is_before_beginning and "SLKV_CLONE" in os.environ:  # The operator would serve the empty store.
+            raise CommandFailed("the time is before the source's oldest change; correct it", ExitStatus.HISTORY_GONE)
+        content = await source.read_content(state, present)
         if content.lacks_past_leases:
             streams.note(
                 "the log no longer has this point, so the backup has the present leases; "
@@ -158,7 +164,11 @@ async def _write(
     target: Location, header: Header, content: Content, accounts: Json, keys: AgeKeys, *, replaces: bool
 ) -> Summary:
     location = target.text + build_name(header) if target.is_folder else target.text
-    replaced, reason = Replaced() if target.is_folder else judge_replaced(target, header, replaces=replaces)
+    replaced, reason = (
+        Replaced()
+        if target.is_folder
+        else judge_replaced(target, header, replaces=replaces, is_doubtful=content.is_doubtful)
+    )
     if location.endswith(".age") and not header.is_encrypted:
         streams.note(f"warning: in spite of its name, {location} will not be encrypted; that needs --recipient")
     with (

@@ -16,7 +16,7 @@ from sharedlogkv.client import Change, Item, Store
 async def show_diff(store: Store, arguments: DiffArguments) -> None:
     """Run `slkv diff`."""
     counts, scope = collections.Counter[Kind](), await widen_folder(store, arguments.scope)
-    with open_past(store, scope, "eventual") as past:
+    with open_past(store, scope, "eventual", accepts_doubt=True) as past:
         before, after = await past.read_state(arguments.first), await past.read_state(arguments.second)
         (oldest, newest), changes = sorted((before.revision, after.revision)), None
         async for difference in compare_states(before, after):

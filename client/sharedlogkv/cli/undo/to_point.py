@@ -21,7 +21,7 @@ from sharedlogkv.client import Store
 
 async def plan_return(plan: Plan, store: Store, scope: Scope, arguments: UndoArguments) -> Outline:
     """Plan the writes that give the keys their state at `--to`."""
-    with open_past(store, scope) as past:
+    with open_past(store, scope, accepts_doubt=True) as past:
         now, changes = datetime.now(UTC), None
         wanted, until, present = [await past.read_state(point) for point in (arguments.to, arguments.until, None)]
         if arguments.until is not None and wanted.revision > until.revision:
@@ -57,7 +57,7 @@ async def plan_return(plan: Plan, store: Store, scope: Scope, arguments: UndoArg
         if isinstance(arguments.to, int):
             hint = "a number alone is a revision, and 10m means ten minutes ago"
             streams.note(f"warning: the undo returns to a state without keys; {hint}")
-        elif not wanted.revision:  # usually a mistyped date
+        elif wanted.is_before_beginning:  # usually a mistyped date
             problem = "nothing was written, because the store began after this moment"
             refusal = CommandFailed(f"{problem}; to delete these keys, add --allow-empty", ExitStatus.CONDITION_FAILED)
     return Outline(wanted.revision, title, if_empty, None if wanted.keys else warning, refusal)

@@ -158,7 +158,7 @@ class ChangeReader:
     async def _make_comparable(self, point: Point | None, change: Change | Hole) -> Point | None:
         """Return the point, or its revision by the log if the change has no time, as from an earlier release."""
         if isinstance(point, datetime) and change.time is None:
-            return (await scan_state(self.sources, point)).revision
+            return int((await scan_state(self.sources, point)).last_line["revision"])
         return point
 
     def _set_bounds(self, newest: int | None) -> None:

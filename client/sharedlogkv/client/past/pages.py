@@ -26,15 +26,17 @@ _MEMBERS: Final = ("time", "user")
 
 @dataclass(slots=True)
 class Page:
-    """A page of a list. Do not keep it: `read_pages` deletes both attributes before the next page.
+    """A page of a list. Do not keep it: `read_pages` deletes the content before the next page.
 
     Attributes:
         document: the parsed page.
         body: the replica's JSON of `document`; empty if the page comes from the log.
+        doubt: why the list may lack keys; usually empty.
     """
 
     document: Json
     body: bytes = b""
+    doubt: str = ""
 
 
 def split_origins(items: Sequence[Json]) -> Json:
@@ -64,7 +66,7 @@ async def read_pages(transport: Transport, path: str, query: Query) -> AsyncIter
         began, token = time.monotonic(), transport.token
         limit = IDLE_PAGE_ITEMS if began - written_at > IDLE_SECONDS else BUSY_PAGE_ITEMS
         answer = await ask_page(transport, path, {**query, "limit": limit, "cursor": cursor})
-        page = Page(answer.json(), answer.body)
+        page = Page(answer.json(), answer.body, answer.headers.get("SLKV-Doubt", ""))
         yield page
         if (cursor := page.document.get("cursor")) is None:
             return

@@ -5,11 +5,12 @@ from datetime import datetime
 
 from sharedlogkv.client.consistency import read_latest, require_reached, require_revision
 from sharedlogkv.client.errors import HistoryGone
+from sharedlogkv.client.model import Json
 from sharedlogkv.client.past.change_table import ChangeTable
 from sharedlogkv.client.past.changes import ChangeReader, Changes, Hole
 from sharedlogkv.client.past.pages import ask_page
 from sharedlogkv.client.past.sources import Point, Sources
-from sharedlogkv.client.past.states import LIST_PATH, State, scan_state
+from sharedlogkv.client.past.states import LIST_PATH, LogState, State, scan_state
 
 
 class Past:
@@ -29,7 +30,8 @@ class Past:
     async def read_state(self, point: Point | None = None) -> State:
         """Return the state at a point. None is the present, as of the first call.
 
-        For a moment, the log is asked first, because only a scan notices a clock that has passed it twice.
+        For a moment, the log is asked first, because only a scan notices a clock that has passed it twice. A moment
+        that is known to be before the store's beginning has no keys.
 
         Raises:
             Forbidden: the user may not read all of the keys.
@@ -49,11 +51,22 @@ class Past:
         try:
             log = await read_latest(functools.partial(scan_state, self.sources, point))
         except HistoryGone as refusal:
-            is_clear = isinstance(point, int) or "oldestTime" in refusal.problem
-            if is_clear and (revision := await self.sources.recall_revision(point)):
-                return State(self.sources, revision)
-            raise
-        return State(self.sources, log.revision, log)
+            if (state := await self._recall_state(point, refusal.problem)) is None:
+                raise
+            return state
+        if "doubt" not in log.last_line or (state := await self._recall_state(point, log.last_line)) is None:
+            state = State(self.sources, log.last_line["revision"], log)
+            state.check_log(log)
+        return state
+
+    async def _recall_state(self, point: Point, verdict: Json) -> State | None:
+        """Return a state that the log can't prove. Only with `oldestTime`, a moment is merely too old for the log."""
+        if isinstance(point, datetime) and "oldestTime" not in verdict:
+            return None
+        revision = 0 if verdict.get("wasEmpty") else await self.sources.recall_revision(point)
+        if revision == 0:
+            return State(self.sources, 0, LogState(self.sources.files), is_before_beginning=True)
+        return None if revision is None else State(self.sources, revision)
 
     async def read_changes(
         self,

@@ -36,6 +36,7 @@ class Sources:
         store: the client.
         keys: the keys.
         consistency: of watches, as for `read_latest`.
+        accepts_doubt: True if a state that the store can't prove is only worth a warning.
         files: closes the temporary files of the results.
         show_scan: takes the number of a scan's offsets, and yields a function that adds to its progress.
         show_clock: takes the seconds by which the log's clock is ahead, after a scan for a moment.
@@ -44,6 +45,7 @@ class Sources:
     store: Store
     keys: Keys
     consistency: Consistency | None
+    accepts_doubt: bool
     files: contextlib.ExitStack
     show_scan: Callable[[int], contextlib.AbstractContextManager[Callable[[int], None]]]
     show_clock: Callable[[float], None]

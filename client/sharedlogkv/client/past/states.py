@@ -12,6 +12,8 @@ from sharedlogkv.client.errors import HistoryGone
 from sharedlogkv.client.model import PAGE_ITEMS, Consistency, Json, parse_member
 from sharedlogkv.client.past.pages import Page, join_origins, read_pages
 from sharedlogkv.client.past.sources import Point, Sources, encode_point
+from sharedlogkv.client.retries import logger
+from sharedlogkv.client.transport import DOUBT_MESSAGE
 
 LIST_PATH: Final = "/v1/kv"
 PAGE_BYTES: Final = 1 << 20
@@ -27,7 +29,7 @@ class LogState:
     """The result of a scan, in a temporary file. Items and leases have the form of `GET /v1/backup/...`."""
 
     def __init__(self, files: contextlib.ExitStack) -> None:
-        self.revision = 0
+        self.last_line: Json = {"revision": 0}
         self._database = files.enter_context(open_database(_SCHEMA))
 
     def apply(self, line: Json) -> None:
@@ -70,13 +72,17 @@ class State:
         revision: the revision.
         log: None as long as the replica's memory has sufficed.
         keys: the number of keys that the last iteration has yielded.
+        doubt: why the state may lack keys, once it was read. It has each present key that has not changed since.
+        is_before_beginning: True if the wanted moment is before the store's first record.
     """
 
     sources: Sources
     revision: int
     log: LogState | None = None
     keys: int = 0
-    _has_sought_expiries: bool = False
+    doubt: str = ""
+    is_before_beginning: bool = False
+    _expiries: LogState | None = None
 
     async def __aiter__(self) -> AsyncIterator[tuple[bytes, Json]]:
         self.keys = 0
@@ -92,21 +98,35 @@ class State:
             query = {**self.sources.as_range, "revision": self.revision, "consistency": "eventual"}
             with contextlib.suppress(HistoryGone):
                 async for page in read_pages(self.sources.store.transport, path, query):
+                    self._accept(page.doubt)
                     if page.document["items"]:
                         last_key = parse_member(page.document["items"][-1], "key")
                         yield page
                 return
             self.log = await scan_state(self.sources, self.revision)
+        self.check_log(self.log)
         async for page in self.log.read_pages("items", last_key):
             yield page
 
     async def find_expiry(self, lease: str) -> datetime | None:
         """See `LogState`. Only the log has the expiries, so it is read at the first question."""
-        if self.log is None and not self._has_sought_expiries:
-            self._has_sought_expiries = True
-            with contextlib.suppress(HistoryGone):
-                self.log = await scan_state(self.sources, self.revision)
-        return None if self.log is None else self.log.find_expiry(lease)
+        if self._expiries is None:
+            try:
+                self._expiries = self.log or await scan_state(self.sources, self.revision)
+            except HistoryGone:
+                self._expiries = LogState(self.sources.files)
+        return self._expiries.find_expiry(lease)
+
+    def check_log(self, log: LogState) -> None:
+        """Warn once, or raise `HistoryGone`, if the log has not proven the state."""
+        if (doubt := log.last_line.get("doubt")) and not self.doubt:
+            self._accept(doubt)
+            logger.warning(DOUBT_MESSAGE, doubt)
+
+    def _accept(self, doubt: str) -> None:
+        if doubt and not self.sources.accepts_doubt:
+            raise HistoryGone(f"history-gone: revision {self.revision} is out of reach: {doubt}")
+        self.doubt = doubt or self.doubt
 
 
 async def scan_state(sources: Sources, point: Point, consistency: Consistency | None = "eventual") -> LogState:
@@ -119,7 +139,7 @@ async def scan_state(sources: Sources, point: Point, consistency: Consistency | 
     # After a linearizable read, the log's last record is a recent heartbeat or barrier.
     if isinstance(point, datetime) and consistency == "linearizable" and "newestTime" in line:
         sources.show_clock((datetime.fromisoformat(line["newestTime"]) - began).total_seconds())
-    state.revision = line["revision"]
+    state.last_line = line
     return state
 
 

@@ -130,7 +130,9 @@ def build_restore_job(resource: Resource, bootstrap: BootstrapSpec, *, default_i
         moment = source.time or source.revision
         arguments = [CLONE_FILE, *([] if moment is None else [f"--at={moment}"])]
         arguments += [] if keys is None else [f"--clone-key={IDENTITY_FOLDER}/clone"]
-        fields["initContainers"] = [build_container(BACKUP, arguments, _build_source_login(source), None)]
+        # A mistyped time must not give an empty clone. This is a variable, because an older image refuses new options.
+        variables = [*_build_source_login(source), *([{"name": "SLKV_CLONE", "value": "true"}] if source.time else [])]
+        fields["initContainers"] = [build_container(BACKUP, arguments, variables, None)]
         labels |= {} if source.name is None else {constants.SOURCE_LABEL: source.name}
     arguments = [CLONE_FILE, RESULT_OPTION] if storage is None else _build_restore_arguments(storage)
     arguments += [] if keys is None else [f"--identity={IDENTITY_FOLDER}"]

@@ -21,9 +21,12 @@ A record without a leader's header does not tell that it has created its key. Th
 
 No point after a damaged record is in reach. Neither is a moment that the log's clock has passed twice.
 
-A point before a take-over or before the end of a restore is never in reach, because those records are a copy. A
-moment before the first record is refused too, because an undo to a mistyped date would delete all keys. So is a
-point before a skip, because its state may have had the records that were lost.
+A point before a take-over or before the end of a restore is never in reach, because those records are a copy. Neither
+is a point before a skip, because its state may have had the records that were lost, or a moment before the first
+record.
+
+A state out of reach is often true nevertheless. It is *plausible* if it is no copy, if the lag and the gaps allow it,
+and if no later record names a predecessor that is missing. `service/past.py` serves such a state with a doubt.
 """
 
 import enum
@@ -85,6 +88,7 @@ class ScanRefusal(enum.Enum):
 
     DAMAGED = "a record before it is damaged; repair the broker's copy of the topic, or use a backup"
     BEFORE_BEGINNING = "the store's history begins later"
+    SKIPPED = "the log has lost writes, which it may have had"
     COMPACTED = "compaction may have removed values that it had"
     AMBIGUOUS = "the times in the log are out of order around it; name a revision instead"
 
@@ -151,6 +155,11 @@ class PastScan:
         self._is_rewrite = False  # the newest batch of a leader gives revisions to foreign records
         self._intact = _Place(START, Revision(0), 0)  # the first point after the last sign of compaction
         self._beginning = _Place(START, Revision(0), 0)  # the first point after the start, a take-over or a restore
+        self._gapless = self._intact  # like `_intact`, but only by the gaps
+        self._original = self._beginning  # like `_beginning`, but without the skips
+        self._has_earlier_life = False  # the log has a take-over, a restore or a skip
+        self._is_disproved = False
+        self._last_rev = FOREIGN_REV  # of the last change that has a revision
         self._store_id: str | None = None
 
     @property
@@ -170,6 +179,12 @@ class PastScan:
             return self._target.revision
         return self._find_revision() if self._point is None else self._point.revision
 
+    @property
+    def is_before_creation(self) -> bool:
+        """True if the complete scan proves that the target is before the store's first record."""
+        is_first = self._target.revision == 0 or (self._point is not None and self._point.position == START)
+        return is_first and not (self._has_earlier_life or self._is_ambiguous)
+
     def add(self, batch: Batch) -> ScanStep:
         """Process a batch."""
         step = ScanStep([], [], [], min(batch.position, self._end))
@@ -180,7 +195,7 @@ class PastScan:
             if offset >= self._end:
                 break
             if self.position == START:
-                self._beginning = _Place(Position(offset + 1), Revision(0), time_ms)
+                self._beginning = self._original = _Place(Position(offset + 1), Revision(0), time_ms)
             if offset > self.position:
                 self._note_gap(Position(offset + 1), time_ms)
             rev = find_rev(offset, header, self._revisions) if key is not None and is_user_key(key) else None
@@ -192,6 +207,7 @@ class PastScan:
             if key is None or (rev is None and not is_own_record(key, value)):
                 continue
             if rev is not None:
+                self._last_rev = self._last_rev if rev == FOREIGN_REV else rev
                 if start <= key and (end is None or key < end):
                     self._add_change(Change(key, rev, value, origin), step, is_numbered=rev is header)
             elif not key.startswith(LEASE_KEY_PREFIX):
@@ -218,8 +234,18 @@ class PastScan:
         if self._has_gap_before_point and not (is_young and self._is_at_or_after(self._intact)):
             return ScanRefusal.COMPACTED
         if not self._is_at_or_after(self._beginning):
-            return ScanRefusal.BEFORE_BEGINNING
+            return ScanRefusal.SKIPPED if self._is_at_or_after(self._original) else ScanRefusal.BEFORE_BEGINNING
         return ScanRefusal.AMBIGUOUS if self._is_ambiguous else None
+
+    def is_plausible(self, *, horizon_ms: int) -> bool:
+        """Return whether nothing in the complete scan speaks against the state that it has found."""
+        is_young = self._point is None or self._point.time_ms > horizon_ms
+        is_kept = not self._has_gap_before_point or (is_young and self._is_at_or_after(self._gapless))
+        return is_kept and self._is_at_or_after(self._original) and not self._is_disproved
+
+    def agrees_with(self, key: bytes, rev: bytes) -> bool:
+        """Return False if a present key has not changed since the point, and the complete scan lacks its record."""
+        return revision_of(rev) > self.revision or self._predecessors.has_record(key, rev)
 
     def find_oldest_ms(self, *, horizon_ms: int) -> int:
         """Return the moment from which on all moments are in reach, once the scan is complete."""
@@ -261,6 +287,7 @@ class PastScan:
 
     def _check_predecessor(self, predecessor: Predecessor) -> None:
         """Trust no point before the last record, if compaction may have removed the value that it replaces."""
+        self._is_disproved |= predecessor is Predecessor.MISSING and self._point is not None
         if predecessor is Predecessor.KNOWN or self._intact.position == START:
             return
         if predecessor is Predecessor.UNKNOWN and (
@@ -271,7 +298,7 @@ class PastScan:
 
     def _note_gap(self, position: Position, time_ms: int) -> None:
         self._has_gap_before_point = self._has_gap_before_point or self._point is None
-        self._intact = _Place(position, self._intact.revision, time_ms)
+        self._intact = self._gapless = _Place(position, self._intact.revision, time_ms)
         self._headers_since_gap = 0
 
     def _apply_control(self, record: LogRecord, time_ms: int) -> None:
@@ -281,11 +308,16 @@ class PastScan:
                 self._is_rewrite = control.rewrites_below > 0
                 self._headers_since_gap += 1
                 if self._headers_since_gap == 1 and self._intact.position > START:
-                    self._intact = _Place(self._batch_end, control.revision, time_ms)
+                    self._intact = self._gapless = _Place(self._batch_end, control.revision, time_ms)
             if isinstance(control, (Restore, RevisionSkip)) or (
                 isinstance(control, Ownership)
                 and is_new_owner(control, self._store_id, has_gap=self._intact.position > START)
             ):
                 self._beginning = _Place(max(self.position, self._batch_end), self._find_revision(), time_ms)
+                self._has_earlier_life = True
+                if not isinstance(control, RevisionSkip):
+                    self._original = self._beginning
+                elif revision_of(self._last_rev) < (self._target.revision or 0) < self._beginning.revision:
+                    self._is_disproved = True  # the wanted revision itself is lost
             if isinstance(control, Ownership):
                 self._store_id = control.store_id

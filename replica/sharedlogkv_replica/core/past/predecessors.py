@@ -40,6 +40,11 @@ class Predecessors:
     def __contains__(self, key: bytes) -> bool:
         return _hash(key) in self._buckets[hash(key) % _BUCKETS]
 
+    def has_record(self, key: bytes, rev: bytes) -> bool:
+        """Return whether the last record of a key may be the one with the header `rev`."""
+        origins = (b"",) if rev == FOREIGN_REV else (_hash(parse_rev(rev)[1:]), _NO_ORIGIN)
+        return any(_hash(key) + origin in self._buckets[hash(key) % _BUCKETS] for origin in origins)
+
     def add(self, key: bytes, rev: bytes, *, deletes: bool, is_numbered: bool) -> Predecessor:
         """Note the next record of a key. `is_numbered` is True if a leader has built `rev` from the key's last one."""
         _, created, writes = parse_rev(rev)
