@@ -101,6 +101,8 @@ def test_a_nightly_script_of_the_release_has_the_same_results_today(release, is_
     def slkv(url, *words):
         return run("slkv", *map(str, words), f"--url={url}", "--timeout=60s", environ=environ)
 
+    for name in ("shared", "own"):
+        (tmp_path / name).mkdir()
     for path in (file, result):
         path.write_text("pending")
     for keys in (1, 30):

@@ -6,8 +6,8 @@ import stat
 from pathlib import Path
 from typing import Final
 
+from sharedlogkv.cli.backup.store_data import StoreData, recognise_data
 from sharedlogkv.cli.files.replacement import PARTIAL_NAME
-from sharedlogkv.cli.files.store_data import StoreData, recognise_data
 from sharedlogkv.cli.terminal import streams
 
 ABANDONED_SECONDS: Final = 3600

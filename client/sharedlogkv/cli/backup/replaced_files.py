@@ -11,8 +11,8 @@ from typing import Final, NamedTuple
 from sharedlogkv.cli.backup.file_format import HEAD_BYTES, parse_head
 from sharedlogkv.cli.backup.header import NO_STORE, Header
 from sharedlogkv.cli.backup.locations import Location
+from sharedlogkv.cli.backup.store_data import StoreData, protect_data
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
-from sharedlogkv.cli.files.store_data import StoreData, protect_data
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import format_count
 from sharedlogkv.inputs.typed import parse_path

@@ -10,8 +10,8 @@ from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.backup.locations import Location
 from sharedlogkv.cli.backup.replaced_files import keep_copy
 from sharedlogkv.cli.backup.storage import LocalStorage
+from sharedlogkv.cli.backup.store_data import recognise_data
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
-from sharedlogkv.cli.files.store_data import recognise_data
 from sharedlogkv.cli.options.backups import LocationArguments
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import escape_text, format_count, format_size, shorten

@@ -130,7 +130,9 @@ def _overwrite(content: IO[bytes], name: Path, parent: int | None) -> None:
             buffered.truncate()
         os.fsync(file)
 
-    with open(os.open(name, os.O_WRONLY | os.O_NOFOLLOW | os.O_NONBLOCK, dir_fd=parent), "wb", buffering=0) as file:
+    with os.fdopen(
+        os.open(name, os.O_WRONLY | os.O_NOFOLLOW | os.O_NONBLOCK, dir_fd=parent), "wb", buffering=0
+    ) as file:
         with contextlib.suppress(OSError):
             fcntl.lockf(file, fcntl.LOCK_EX)  # `flock` would wait forever under `flock FILE slkv ...`
         old_bytes = file.seek(0, os.SEEK_END)

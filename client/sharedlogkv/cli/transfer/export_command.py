@@ -10,11 +10,11 @@ from typing import Final, NamedTuple
 from sharedlogkv.cli import results
 from sharedlogkv.cli.backup.locations import Location
 from sharedlogkv.cli.backup.storage import LocalStorage
+from sharedlogkv.cli.backup.store_data import protect_data
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.excerpts import format_visibly
 from sharedlogkv.cli.files.errors import explain_errors
 from sharedlogkv.cli.files.replacement import replace_file
-from sharedlogkv.cli.files.store_data import protect_data
 from sharedlogkv.cli.options.export import ExportArguments
 from sharedlogkv.cli.past.reading import open_past
 from sharedlogkv.cli.plans.question import require_consent

@@ -17,10 +17,10 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Final
 
+from sharedlogkv.cli.backup.store_data import may_be_backup, protect_data
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.files.errors import explain_errors
 from sharedlogkv.cli.files.replacement import move_file
-from sharedlogkv.cli.files.store_data import may_be_backup, protect_data
 from sharedlogkv.cli.transfer.folders import names
 from sharedlogkv.cli.transfer.folders.writer import FolderWriter
 from sharedlogkv.cli.transfer.spool import open_spool
