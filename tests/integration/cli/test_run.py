@@ -439,8 +439,9 @@ async def test_each_signal_reaches_the_same_processes_as_without_slkv_once(repli
                 for target in targets:
                     os.kill(target, number)
             await expect(numbers, "main", *(["worker"] if targets[0] < 0 else []))
-        os.killpg(slkv.pid, signal.SIGRTMAX)  # A surplus signal would arrive before this one.
-        await expect([signal.SIGRTMAX], "main", "worker")
+            # A surplus signal would arrive before this one. It also keeps the kernel from merging two rounds.
+            os.killpg(slkv.pid, signal.SIGRTMAX)
+            await expect([signal.SIGRTMAX], "main", "worker")
 
 
 @BOTH_COMMANDS

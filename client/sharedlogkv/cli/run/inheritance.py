@@ -23,7 +23,7 @@ def read_environ() -> dict[str, str]:
     with contextlib.suppress(OSError):
         entries = os.fsdecode(Path("/proc/self/environ").read_bytes()).split("\0")
         environ.pop("LC_CTYPE", None)
-        environ.update(entry.split("=", 1) for entry in entries if entry.startswith("LC_CTYPE="))
+        environ.update(entry.partition("=")[::2] for entry in entries if entry.startswith("LC_CTYPE="))
     return environ
 
 

@@ -70,6 +70,7 @@ class Watchdog:
     def has_seen(self, number: int) -> bool:
         """Return True if the process has got this signal in the last 5 seconds, and after the last such question."""
         assert number > 0
+        answer = b""
         with contextlib.suppress(OSError):  # Somebody has stopped or killed it.
             self._socket.sendall(b"%d\n" % number)
             self._open_questions += 1
