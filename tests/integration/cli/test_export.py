@@ -241,6 +241,14 @@ def test_an_env_export_has_the_variables_of_run_unless_two_keys_disagree(slkv, u
     assert "'env/db/host': 'env/DB_HOST' gives DB_HOST another value (nor 2 other keys)" in result.notes
 
 
+def test_one_key_comes_back_from_a_secret_unseen_and_without_pruning_its_neighbours(slkv, url, tmp_path):
+    asyncio.run(put_items(url, b"one/", {b"a": b"hush-old", b"ab": b"stays", b"a/b": b"stays"}))
+    (path := tmp_path / "a.yaml").write_text("apiVersion: v1\nkind: Secret\nstringData: {a: hush-new, ab: other}")
+    result = slkv("import", str(path), "--from-prefix", "a", "--prefix", "one/a", "--prune", "--yes")
+    assert (result.status, "hush" in result.output + result.notes) == (0, False)
+    assert asyncio.run(read_names(url, b"one/")) == {b"a": b"hush-new", b"ab": b"stays", b"a/b": b"stays"}
+
+
 def test_each_format_goes_to_the_output(slkv, export):
     assert json.loads(export("-").output) == {"a": "1", "db/host": "h"}
     assert json.loads(export("-", "--format", "consul").output)[0] == {"key": "app/a", "flags": 0, "value": "MQ=="}

@@ -122,6 +122,7 @@ def test_nested_names_take_the_same_options_as_in_json(read, name, content):
         ("piped", r"a: jdbc\:h2", r"jdbc\:h2", "line 1: the backslash stays"),
         ("a.properties", "a=1\\\n1\na=2", "2", "line 3: the name is repeated"),
         ("a.properties", "a=Größe".encode("latin-1"), "Größe", "read as Latin-1"),
+        ("a.properties", 'a="b"', '"b"', "line 1: the quotes are part of the value"),
         ("a.properties", "a b", "b", "line 1: the line has no `=`"),
         ("a.properties", r"a=C:\data", "C:data", "line 1: each backslash of the path"),
     ],
@@ -163,6 +164,10 @@ def test_a_note_names_a_value_that_may_surprise(read, capfd, name, content, valu
         ("a.yml", SECRET_START + "data:\nA: hush", 5, "no field 'A'"),
         ("a.json", json.dumps(CONFIG_MAP | {"binaryData": {"PORT": ""}}), 1, "'PORT' is also in"),
         ("a.toml", "a = 1\na = 'hush'", 2, "has a value already"),
+        ("a.yml", "a:\n  b:\u00a0hush", 2, "no-break space"),
+        ("a.yml", "a:\n  b:\u00a01\n  c: 2", 2, "no-break space"),
+        ("a.toml", "a =\u00a01", 1, "no-break space"),
+        *((name, "```\n", 1, "Markdown") for name in ("a.yml", "a.toml", "a.properties", ".env")),
         ("a.toml", "[a]\n[a]\nb = 1", 2, "twice"),
         ("a.toml", "\na = hush\n", 2, "invalid value"),
         ("a.properties", "a=1\nb=C:\\users\\hush", 2, "four hexadecimal digits"),
@@ -234,3 +239,8 @@ def test_options_still_reach_the_fields_of_an_object(read, capfd):
     assert read("a.json", json.dumps(CONFIG_MAP), "--format", "json")["data/PORT"] == "010"
     assert read("a.json", json.dumps(SECRET), "--from-prefix", "data/") == SECRET["data"]
     assert "the Secret stays in base64" in capfd.readouterr().err
+
+
+def test_a_misspelt_kind_gets_a_note(read, capfd):
+    assert read("a.yaml", yaml.safe_dump(SECRET | {"kind": "secret"}))["data/A"] == "MQ=="
+    assert "line 1: only `apiVersion: v1` with `kind: ConfigMap` or `Secret`" in capfd.readouterr().err

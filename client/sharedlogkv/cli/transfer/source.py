@@ -44,7 +44,6 @@ class Source:
         self.name = name
         self.format = format_name
         self.scope = scope
-        self.prefix = scope.name
         self.is_secret = is_secret
         self.faults = faults
         self._keys = keys

@@ -30,10 +30,10 @@ def read(file: IO[bytes], name: str, format_name: str, collector: Collector, arg
         if format_name == "json":
             documents = [json_object.read(file, name, seen, keeps_objects=arguments.keep_objects)]
             if whole := json_object.read_manifest(file, name):
-                objects = manifests.find_objects([whole])
+                objects = manifests.find_objects([whole], collector)
         elif format_name == "yaml":
             documents = yaml_file.read(file, name, collector)
-            objects = manifests.find_objects(documents)
+            objects = manifests.find_objects(documents, collector)
         elif format_name == "toml":
             documents = [toml_file.read(file, name)]
         else:

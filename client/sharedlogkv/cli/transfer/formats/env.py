@@ -18,7 +18,7 @@ from typing import IO, Final
 
 from sharedlogkv.cli.transfer.collector import VALUE_LIMIT_BYTES, BadSource, Collector, Remarks
 from sharedlogkv.cli.transfer.formats import properties
-from sharedlogkv.cli.transfer.formats.text import TextWindow, decode_text
+from sharedlogkv.cli.transfer.formats.text import TextWindow, decode_text, explain_bad_line
 from sharedlogkv.cli.transfer.spool import Spool
 from sharedlogkv.cli.variable_forms import to_variable_name, to_variable_value
 
@@ -62,7 +62,7 @@ def read(file: IO[bytes], name: str, collector: Collector, *, is_certain: bool) 
             window.position += len(line)
             continue
         if (assignment := ASSIGNMENT.match(line)) is None:
-            raise BadSource(origin, _describe_bad_line(line))
+            raise BadSource(origin, explain_bad_line(line) or _describe_bad_line(line))
         window.position += assignment.end()
         value = _read_value(window, origin, collector)
         if not is_certain and _PROPERTY.match(line) and not properties.has_value(line, value):
@@ -114,8 +114,6 @@ def _unescape(text: str, origin: str) -> str:
 def _describe_bad_line(line: str) -> str:
     if line.lstrip().startswith("["):
         return "expected NAME=VALUE; a .env file has no sections"
-    if line.startswith(("<<<<<<<", "=======", ">>>>>>>")):
-        return "the file has a conflict of git; resolve it"
     if "=" not in line:
         return "expected NAME=VALUE, but the line has no `=`; a value of several lines needs quotes"
     return "expected NAME=VALUE, with a name of letters, digits and `_.-/`"

@@ -16,7 +16,7 @@ _IS_BASE64: Final = {
 _LISTS: Final = (b"List", b"ConfigMapList", b"SecretList")
 
 
-def find_objects(documents: list[Node]) -> list[Node] | None:
+def find_objects(documents: list[Node], collector: Collector) -> list[Node] | None:
     """Return the documents, with the items of a List in its place; None if they are ordinary settings."""
     objects = list[Node]()
     for document in documents:
@@ -27,6 +27,8 @@ def find_objects(documents: list[Node]) -> list[Node] | None:
             objects += [Node(head | item if isinstance(item, dict) else item, origin) for item, origin in items]
         else:
             objects.append(document)
+        if kind not in _IS_BASE64 and _get(document, b"metadata").value and _get(document, b"data").value:
+            collector.remark(document.origin, "only `apiVersion: v1` with `kind: ConfigMap` or `Secret` is decoded")
     return objects if not objects or any(_get_kind(each) in _IS_BASE64 for each in objects) else None
 
 

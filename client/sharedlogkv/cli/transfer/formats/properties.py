@@ -9,7 +9,7 @@ from typing import IO
 import javaproperties
 
 from sharedlogkv.cli.transfer.collector import BadSource, Collector
-from sharedlogkv.cli.transfer.formats.text import encode_string, read_text
+from sharedlogkv.cli.transfer.formats.text import encode_string, explain_bad_line, read_text
 from sharedlogkv.cli.transfer.formats.tree import Node
 
 
@@ -38,14 +38,16 @@ def read(file: IO[bytes], name: str, collector: Collector) -> list[Node]:
 
 def _add(members: dict[bytes, Node], element: javaproperties.KeyValue, origin: str, collector: Collector) -> None:
     name, value = encode_string(element.key, origin), encode_string(element.value, origin)
-    if name == b"<<<<<<<":
-        raise BadSource(origin, "the file has a conflict of git; resolve it")
+    if cause := explain_bad_line(f"{element.key}="):  # for Java, any line is valid
+        raise BadSource(origin, cause)
     if name in members and members[name].value != value:
         collector.remark(origin, "the name is repeated, and its last value is taken, as in Java")
     if not re.search("[=:]", element.source):
         collector.remark(origin, "the line has no `=`, so its first word is the name, as in Java")
     elif re.search(r"\b[A-Z]:\\\w", element.source):
         collector.remark(origin, r"each backslash of the path begins an escape, as in Java; write \\ or /")
+    elif re.fullmatch('"[^"]*"', element.value):
+        collector.remark(origin, "the quotes are part of the value, as in Java")
     members[name] = Node(value, origin)
 
 

@@ -18,6 +18,12 @@ _MARKS: Final = {
     codecs.BOM_UTF16_LE: "utf-16",
     codecs.BOM_UTF16_BE: "utf-16",
 }
+_LINE_FAULTS: Final = {
+    r"^(<{7}|={7}|>{7})": "the file has a conflict of git; resolve it",
+    r"^```": "the backticks of a block of Markdown are no part of the format; remove them",
+    r"^\s*\xa0|\xa0=|[:=]\xa0": "there is a no-break space; use a plain space",
+    r"(^|[:=-] )\s*(\{[{%]|@[\w.-]+@)": "the line has a template's placeholder; fill it in, or put the value in quotes",
+}
 _NOT_TEXT: Final = re.compile("[\0\ud800-\udfff]")
 
 
@@ -40,6 +46,11 @@ def read_text(file: IO[bytes], name: str, *, encoding: str = "utf-8") -> str:
         if len(window.text) > VALUE_LIMIT_BYTES:
             raise BadSource(name, f"only JSON and .env files may exceed {VALUE_LIMIT_BYTES >> 20} MiB; split the file")
     return re.sub("(?m)^\ufeff+", "", window.text)  # joined files each have a byte order mark
+
+
+def explain_bad_line(line: str) -> str | None:
+    """Return the cause of a line's fault, if it is one that files of any format have."""
+    return next((cause for pattern, cause in _LINE_FAULTS.items() if re.search(pattern, line)), None)
 
 
 class TextWindow:

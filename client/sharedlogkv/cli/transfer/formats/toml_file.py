@@ -3,11 +3,16 @@
 import datetime
 import re
 import tomllib
-from typing import IO
+from typing import IO, Final
 
 from sharedlogkv.cli.transfer.collector import BadSource
-from sharedlogkv.cli.transfer.formats.text import read_text
+from sharedlogkv.cli.transfer.formats.text import explain_bad_line, read_text
 from sharedlogkv.cli.transfer.formats.tree import Bare, Node
+
+_CAUSES: Final = {
+    "Cannot overwrite a value": "the name has a value already; remove one of the two",
+    "Invalid value": "invalid value; a text needs plain quotes",
+}
 
 
 def read(file: IO[bytes], name: str) -> Node:
@@ -17,8 +22,8 @@ def read(file: IO[bytes], name: str) -> Node:
         return _build_node(tomllib.loads(text, parse_float=_keep_float), name)
     except tomllib.TOMLDecodeError as error:
         cause, _, place = str(error).rpartition(" (at ")
-        line = found[1] if (found := re.match(r"line (\d+)", place)) else text.rstrip().count("\n") + 1
-        cause = cause.replace("Cannot overwrite a value", "the name has a value already; remove one of the two")
+        line = int(found[1]) if (found := re.match(r"line (\d+)", place)) else text.rstrip().count("\n") + 1
+        cause = explain_bad_line(text.split("\n")[line - 1]) or _CAUSES.get(cause, cause)
         raise BadSource(f"{name}, line {line}", f"not valid TOML: {cause[0].lower()}{cause[1:]}") from None
     except RecursionError:
         raise BadSource(name, "the values are nested too deeply") from None

@@ -9,7 +9,7 @@ from typing import IO, Final
 import yaml
 
 from sharedlogkv.cli.transfer.collector import BadSource, Collector
-from sharedlogkv.cli.transfer.formats.text import encode_string, parse_base64, read_text
+from sharedlogkv.cli.transfer.formats.text import encode_string, explain_bad_line, parse_base64, read_text
 from sharedlogkv.cli.transfer.formats.tree import Bare, Node, build_repetition_error, check_depth
 
 _ALIAS_LIMIT_NODES: Final = 200_000
@@ -21,11 +21,6 @@ _BARE: Final = re.compile(r"true|false|null|-?(0|[1-9][0-9]*)(\.(0|[0-9]*[1-9]))
 """In a list, these need no quotes, because a reader of JSON would write them in the same way."""
 _LOST_VALUE: Final = re.compile(r"[ \t]+#[^\s#]")
 _JAVA_ESCAPE: Final = re.compile(r"\\([:=#]|u[0-9A-Fa-f]{4})")
-_HINTS: Final = {
-    r"^ *\t": "YAML allows no tabs for indentation; use spaces",
-    r"^(<{7}|={7}|>{7})": "the file has a conflict of git; resolve it",
-    r"(^|[:-] )\s*(\{[{%]|@[\w.-]+@)": "the line has a template's placeholder; fill it in, or put the value in quotes",
-}
 
 
 def read(file: IO[bytes], name: str, collector: Collector) -> list[Node]:
@@ -44,10 +39,10 @@ def _translate(error: yaml.MarkedYAMLError, text: str, name: str) -> BadSource:
     assert error.problem_mark is not None
     lines, line = text.split("\n"), error.problem_mark.line
     start = (error.context_mark or error.problem_mark).line
-    for number in (start, line):
-        for pattern, hint in _HINTS.items():
-            if number < len(lines) and re.search(pattern, lines[number]):
-                return BadSource(f"{name}, line {number + 1}", hint)
+    for number, written in ((each, lines[each]) for each in (start, line, line - 1) if 0 <= each < len(lines)):
+        has_tab = number == line and written.lstrip(" ").startswith("\t")
+        if cause := "YAML allows no tabs for indentation; use spaces" if has_tab else explain_bad_line(written):
+            return BadSource(f"{name}, line {number + 1}", cause)
     context = f" {error.context} from line {start + 1}" if error.context else ""
     cause = f"not valid YAML: {error.problem}{context}; check the indentation and the quotes"
     return BadSource(f"{name}, line {line + 1}", cause)
@@ -112,8 +107,8 @@ class _Composer:
             return parse_base64("".join(event.value.split()), origin)
         if event.style or tag in ("str", "!"):
             return value
-        if event.value.startswith("\u00a0"):
-            raise BadSource(origin, "a no-break space is no indentation; use plain spaces")
+        if re.match(r"([\w.-]+:)?\xa0", event.value):  # YAML would take the indentation or the name as text
+            raise BadSource(origin, "there is a no-break space; use a plain space, or put the value in quotes")
         if event.value in ("~", "Null", "NULL"):
             self._collector.remark(origin, f"null is imported as the text '{event.value}'")
         elif not value and _LOST_VALUE.match(self._text, event.end_mark.index):
