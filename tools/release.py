@@ -17,6 +17,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Any
 from urllib.parse import quote
 
 from tools.project import VERSION, find_commit
@@ -160,7 +161,7 @@ def list_console_components(root: Path) -> list[dict[str, object]]:
         TestbedError: The image lacks the libraries.
     """
     path = next(root.glob(f"app/lib/python3*/site-packages/{_CONSOLE_LIBRARIES}/record.json"), None)
-    record = json.loads(path.read_text()) if path else {"problem": "their download has not run"}
+    record: dict[str, Any] = json.loads(path.read_text()) if path else {"problem": "their download has not run"}
     if "problem" in record:
         raise TestbedError(f"the image lacks the console's libraries: {record['problem']}")
     return [

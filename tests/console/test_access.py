@@ -56,7 +56,7 @@ def test_a_restricted_user_sees_and_counts_only_its_keys(store, log_in) -> None:
 
     window.see("Live")
     store.transact({"put": "secret", "value": "2"}, {"put": "shop/cart", "value": "2"})
-    window.expect(f".changes [title$='revision {store.put('shop/cart', '3') - 1}'] .name", "shop/cart")
+    window.expect(".changes li:first-child .name", "shop/cart")
     assert "secret" not in window.read(".changes .name")
     window.fill("#search", "secret")
     window.expect(".summary", "0 of 2 keys")

@@ -3,20 +3,26 @@
 import json
 import os
 import re
-import shutil
 import subprocess
 import sys
 import tomllib
 import urllib.request
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
+from tests.support.installations import (
+    UV,
+    build_environ,
+    create_repository,
+    install_git_url,
+    install_in_venv,
+    install_wheel,
+    started,
+)
 from tools.commands import CommandFailed, run
 from tools.project import REPOSITORY, VERSION
 
-UV = str(Path(sys.executable).with_name("uv"))
 PROGRAMS = ("slkv", "kubectl-slkv", "sharedlogkv-replica", "sharedlogkv-operator")
 KUBECONFIG = {
     "current-context": "closed",
@@ -28,56 +34,12 @@ KUBECONFIG = {
 
 @pytest.fixture(scope="module")
 def environ():
-    """The environment of a user, with pip's package index and the tested versions."""
-    variables = {name: value for name, value in os.environ.items() if not name.startswith(("SLKV_", "PYTHON", "KUBE"))}
-    pip = [sys.executable, "-m", "pip", "config", "get", "global.index-url"]
-    if index := subprocess.run(pip, capture_output=True, text=True, check=False).stdout.strip():
-        variables.setdefault("UV_DEFAULT_INDEX", index)
-    return variables | {"UV_CONSTRAINT": str(REPOSITORY / "constraints.txt"), "UV_PYTHON": sys.executable}
+    return build_environ()
 
 
 @pytest.fixture(scope="module")
 def repository(tmp_path_factory):
-    """A git repository with the sources as they are now."""
-    folder = tmp_path_factory.mktemp("repository")
-    for name in ("client", "operator", "replica", "server-common"):
-        shutil.copytree(
-            REPOSITORY / name, folder / name, ignore=shutil.ignore_patterns("__pycache__", "build", "*-info")
-        )
-    for name in ("LICENSE", "README.md", "pyproject.toml", "setup.py"):
-        shutil.copy(REPOSITORY / name, folder)
-    git = (
-        "git",
-        "-C",
-        str(folder),
-        "-c",
-        "user.name=test",
-        "-c",
-        "user.email=test@localhost",
-        "-c",
-        "commit.gpgsign=0",
-    )
-    for words in (["init"], ["add", "."], ["commit", "--message=Sources"]):
-        run(*git, *words)
-    return folder
-
-
-def install_in_venv(folder, requirement, environ):
-    run(UV, "venv", str(folder / "venv"), environ=environ)
-    run(UV, "pip", "install", f"--python={folder}/venv", requirement, environ=environ, timeout_seconds=300)
-    return folder / "venv/bin"
-
-
-def install_wheel(repository, folder, environ):
-    run(UV, "build", f"--out-dir={folder}", str(repository), environ=environ, timeout_seconds=300)  # from the sdist
-    [wheel] = folder.glob("*.whl")
-    return install_in_venv(folder, f"{wheel}[client,operator,replica]", environ)
-
-
-def install_git_url(repository, folder, environ):
-    folders = {"UV_TOOL_DIR": str(folder / "tools"), "UV_TOOL_BIN_DIR": str(folder / "bin")}
-    run(UV, "tool", "install", f"git+{repository.as_uri()}", environ=environ | folders, timeout_seconds=300)
-    return folder / "bin"
+    return create_repository(tmp_path_factory.mktemp("repository"))
 
 
 def read_version(program, environ):
@@ -86,18 +48,6 @@ def read_version(program, environ):
 
 def name_version(repository):
     return f"{VERSION} (commit {run('git', '-C', str(repository), 'rev-parse', 'HEAD')[:8]})"
-
-
-@contextmanager
-def started(command, folder, environ):
-    """Yield the first line of a program's output."""
-    with subprocess.Popen(
-        command, cwd=folder, env=environ, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
-    ) as process:
-        try:
-            yield process.stdout.readline().decode()
-        finally:
-            process.kill()
 
 
 @pytest.mark.slow
@@ -113,6 +63,8 @@ def test_one_installation_stores_a_key_and_starts_the_operator(repository, tmp_p
         assert run(str(programs / "slkv"), "--url", url, "get", "greeting", environ=environ) == "hello"
         with urllib.request.urlopen(f"{url}/v1/openapi.yaml", timeout=30) as answer:
             assert b"openapi:" in answer.read()
+        with urllib.request.urlopen(f"{url}/ui/vendor-licences.txt", timeout=30) as answer:
+            assert b"===== preact " in answer.read()
     (tmp_path / "kubeconfig").write_text(json.dumps(KUBECONFIG))
     operator = [programs / "sharedlogkv-operator", "--replica-image=x", "--http-host=127.0.0.1", "--http-port=0"]
     with (

@@ -50,6 +50,7 @@ def list_long_stages(options: Options) -> list[LongStage]:
         *list_control_plane_stages(options),
         LongStage("demo", cluster, [*demos, replace(make("demo-down", 30), cleans_up="demo")]),
         LongStage("dockerfile", (), [Stage("dockerfile", ("tools/testbed/testbed", *own_compiler), 420)]),
+        LongStage("console", (builds.TESTBED,), [replace(make("console", 900, "ARGS=-m slow"), name="console slow")]),
         LongStage("testbed", (), [make("verify-testbed", 1200)]),
         *(
             LongStage(name, (), [replace(make("test-versions", 1200, f"VERSIONS={name}"), name=f"{name} versions")])

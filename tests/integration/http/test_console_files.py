@@ -2,6 +2,7 @@
 
 import pytest
 
+from sharedlogkv_replica.http_api import console
 from sharedlogkv_replica.log.open import name_log
 from tests.support.replica.access import bearer, build_policy, build_user
 from tests.support.replica.http import serving
@@ -25,6 +26,18 @@ async def test_the_page_has_a_strict_policy_and_is_revalidated() -> None:
 async def test_only_the_files_of_the_console_are_served(path: str) -> None:
     async with serving() as service:
         assert (await service.ask("GET", path)).problem == "no-such-path"
+
+
+@pytest.mark.parametrize(("record", "cause"), [('{"problem": "no route"}', b"no route"), (None, b"has not run")])
+async def test_without_its_libraries_the_page_names_cause_and_remedy(tmp_path, monkeypatch, record, cause) -> None:
+    if record:
+        (tmp_path / "record.json").write_text(record)
+    monkeypatch.setattr(console, "_LIBRARIES", tmp_path)
+    async with serving() as service:
+        page, keys = await service.ask("GET", "/ui/"), await service.ask("GET", "/v1/kv")
+    assert (page.status, keys.status) == (404, 200)
+    assert cause in page.body
+    assert b"NPM_CONFIG_REGISTRY" in page.body
 
 
 async def test_a_replica_that_is_not_ready_describes_the_caller_and_itself() -> None:
