@@ -131,7 +131,8 @@ def build_restore_job(resource: Resource, bootstrap: BootstrapSpec, *, default_i
         arguments = [CLONE_FILE, *([] if moment is None else [f"--at={moment}"])]
         arguments += [] if keys is None else [f"--clone-key={IDENTITY_FOLDER}/clone"]
         # A mistyped time must not give an empty clone. This is a variable, because an older image refuses new options.
-        variables = [*_build_source_login(source), *([{"name": "SLKV_CLONE", "value": "true"}] if source.time else [])]
+        variables = _build_source_login(source)
+        variables += [{"name": "SLKV_CLONE", "value": "true"}] if source.time else []
         fields["initContainers"] = [build_container(BACKUP, arguments, variables, None)]
         labels |= {} if source.name is None else {constants.SOURCE_LABEL: source.name}
     arguments = [CLONE_FILE, RESULT_OPTION] if storage is None else _build_restore_arguments(storage)
