@@ -219,6 +219,14 @@ def test_an_import_that_lands_beside_a_new_key_plans_again_a_few_times(
     assert (result.status, list(read_values(url))) == (status, [*left, "a"])
 
 
+def test_a_large_renaming_and_its_undo_always_show_all_old_keys_or_all_new_keys(start_store, slkv, save):
+    url = start_store().url
+    first, old, new = fill(url, 70), read_values(url), {f"new{number}": b"" for number in range(70)}
+    take_back(slkv, url, slkv(url, "import", save(new), "--all", "--prune", "-y").output)
+    states = [with_store(url, lambda store, at=at: store.list(revision=at)) for at in range(first + 1, first + 5)]
+    assert [{item.key: item.value for item in state} for state in states] == [old | new, new, old | new, old]
+
+
 def test_the_way_back_of_a_large_import_and_of_its_undo_spare_other_writes(start_store, slkv, save, before_writes):
     url = start_store().url
     before_writes("x", None, None, None, "y")

@@ -113,6 +113,7 @@ def test_a_selection_without_changes_is_an_error_that_says_why(start_store, slkv
         (("--user=ada", "--to", last), f"nobody has changed any key since revision {last}"),
         (("--revision=0",), "revision 0 has changed no key"),
         (("b", "--revision", first), f"revision {first} has not changed the key 'b'"),
+        (("b", f"--revision={first},{last}"), f"revision {first} has not changed the key 'b'"),
         (("p/",), "no key is named 'p/' now or earlier; for the keys that begin with it, add --prefix"),
     ):
         result = slkv(url, "undo", *words, "-y")

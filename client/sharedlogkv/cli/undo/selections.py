@@ -1,6 +1,5 @@
 """Plans the undo of some changes: those of some revisions, or of one user. `trails.py` has the rule for each key."""
 
-import functools
 import itertools
 import os
 from collections.abc import Callable
@@ -38,10 +37,11 @@ async def plan_revision(plan: Plan, store: Store, scope: Scope, arguments: UndoA
         revision, before = format_revisions(runs), max(0, min(run[0] for run in runs) - 1)
         changes = await past.read_changes(after=before)
         refuse_hole(changes.hole)
-        is_named = functools.cache(lambda number: any(number in run for run in runs))
-        if not await _fill(plan, store, changes, lambda change: is_named(change.revision), arguments):
+        named = {change.revision for change in changes if any(change.revision in run for run in runs)}
+        if idle := format_revisions([run for run in runs if not any(each in run for each in named)]):
             unchanged = f"has not changed {scope.describe()}{scope.suggest()}" if scope.name else "has changed no key"
-            raise CommandFailed(f"revision {revision} {unchanged}; `history` shows the changes", ExitStatus.NOT_FOUND)
+            raise CommandFailed(f"revision {idle} {unchanged}; `history` shows the changes", ExitStatus.NOT_FOUND)
+        await _fill(plan, store, changes, lambda change: change.revision in named, arguments)
         subject = f"revision {revision}" + (f" for {scope.describe()}" if scope.name else "")
         if_empty = f"Nothing to undo: {subject} has written the same values again, or is taken back already."
         if arguments.revision is None and not plan and not plan.left_out and (other := await _find_other_value(past)):
