@@ -8,7 +8,7 @@ from sharedlogkv.cli import results
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.options.keys import DeleteArguments, ListArguments, PutArguments, TransactionArguments
 from sharedlogkv.cli.points import describe_point
-from sharedlogkv.cli.reads import advise_in_outage
+from sharedlogkv.cli.reads import advise_in_outage, warn_of_spread
 from sharedlogkv.cli.results import show
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.progress_bar import show_progress
@@ -66,6 +66,7 @@ def _read_value(given: bytes | None) -> bytes:
 async def delete(store: Store, arguments: DeleteArguments) -> None:
     """Run `slkv del`."""
     scope, count = arguments.scope, None
+    await warn_of_spread(store, scope, timeout_seconds=arguments.timeout_seconds / 4)
     if arguments.in_parts:
         streams.note("deleting in parts, which is not atomic; it is safe to interrupt the command and to repeat it")
         with show_progress() as draw:

@@ -1,14 +1,16 @@
 """The small reads that check a command's arguments, and the advice for reads in an outage."""
 
+import asyncio
 import contextlib
 import re
 from collections.abc import Iterator
 from typing import Final
 
-from sharedlogkv.cli.scope import Scope
+from sharedlogkv.cli.scope import Scope, as_folder
 from sharedlogkv.cli.terminal import streams
-from sharedlogkv.client import Consistency, Store, Unavailable
+from sharedlogkv.client import Consistency, Store, StoreError, Unavailable
 from sharedlogkv.client.consistency import read_latest
+from sharedlogkv.client.model import to_bytes
 
 _ADVICE: Final = "to accept an older state, pass `--consistency eventual`"
 _READ_ADVICE: Final = re.compile(r"; [^;]*consistency=eventual[^;]*")
@@ -38,3 +40,14 @@ async def widen_folder(store: Store, scope: Scope, chosen: Consistency | None = 
     folder = Scope(scope.name, is_prefix=True)
     streams.note(f"the name ends with / and is no key, so it means {folder.describe()}")
     return folder
+
+
+async def warn_of_spread(store: Store, scope: Scope, *, timeout_seconds: float) -> None:
+    """Warn if `--prefix app` also covers `app-prod/`. A user who may not read, or a slow store, gets no warning."""
+    if scope.is_prefix and as_folder(scope.name) != scope.name:
+        starts = scope.name, scope.name + b"/", scope.name + b"0"  # before, in and after the folder
+        with contextlib.suppress(StoreError, TimeoutError):
+            async with asyncio.timeout(timeout_seconds):
+                firsts = [await store.list(scope.name, start=each, limit=1, consistency="eventual") for each in starts]
+            if warning := scope.describe_spread(to_bytes(item.key) for first in firsts for item in first):
+                streams.note(f"warning: {warning}")

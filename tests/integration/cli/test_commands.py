@@ -331,3 +331,12 @@ def test_every_command_takes_a_key_that_begins_with_a_zero_byte(slkv: Slkv) -> N
     assert key in slkv("watch", "--escaped", key, "--from", before, "--count", "1").output
     assert key in slkv("history", "--escaped", prefix, "--prefix", "--from", before).output
     assert slkv("del", "--escaped", prefix, "--prefix", "--in-parts").output.startswith("deleted 1 key,")
+
+
+@pytest.mark.parametrize(("other", "is_named"), [("wide-prod/a", True), ("wider/a", True), ("wide/b", False)])
+def test_del_warns_if_a_prefix_spans_several_folders(slkv, other, is_named):
+    for key in ("wide/a", other):
+        slkv("put", key, "1")
+    done = slkv("del", "--prefix", "wide")
+    assert "deleted 2 keys" in done.output
+    assert (f"also covers '{other}'" in done.notes) == is_named
