@@ -12,6 +12,13 @@ from tests.support.replica.cli import build_environ
 from tests.support.replica.http import serving_in_a_thread
 
 NAMES = "#tree .name"
+WRITE_BEFORE_THE_SECOND_PAGE = """{
+    const send = window.fetch;
+    window.fetch = async (url, options) => {
+        if (url.searchParams.has("cursor")) await send("/v1/kv/big/0/foreign", {method: "PUT", body: "stays"});
+        return send(url, options);
+    };
+}"""
 
 
 def count_keys(store) -> int:
@@ -54,10 +61,14 @@ def test_a_folder_beyond_one_transaction_is_deleted_in_steps_after_a_second_ques
         window.click("dialog button", "Delete 1,000 keys")
         window.see("The folder is too large for one transaction")
         assert count_keys(store) == 1001
+        window.tab.evaluate(WRITE_BEFORE_THE_SECOND_PAGE)
         window.click("dialog button", "in steps")
         window.see("Deleted 1,000 keys.")
-        window.expect(".command code", f"slkv undo --prefix big/ --to {revision} --until {revision + 8}")
-        assert count_keys(store) == 1
+        command = f"slkv undo --prefix big/ --revision {revision + 1}..{revision + 7},{revision + 9}"
+        window.expect(".command code", command)
+        assert count_keys(store) == 2
+        subprocess.run(["sh", "-c", f"{command} --yes"], env=build_environ(SLKV_URL=store.url), check=True)
+        assert count_keys(store) == 1002
 
 
 def test_a_user_deletes_no_folder_beyond_its_rules_and_sees_no_time_of_a_foreign_lease(store, log_in) -> None:

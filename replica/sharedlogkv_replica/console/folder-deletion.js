@@ -12,12 +12,22 @@ const SHOWN_KEYS = 5;
 const TRANSACTION_KEYS = 128; // the limit of its operations
 const PARALLEL_WRITES = 7; // a page has at most 1000 keys
 
-/** Return the command that takes back the changes of the revisions `first` to `last` below `prefix`. */
-function buildUndoCommand(prefix, first, last) {
+/** Return revisions in the form `5..9,12`. */
+function formatRevisions(revisions) {
+  const runs = [];
+  for (const revision of revisions.toSorted((a, b) => a - b)) {
+    if (runs.at(-1)?.last === revision - 1) runs.at(-1).last = revision;
+    else runs.push({ first: revision, last: revision });
+  }
+  return runs.map(({ first, last }) => (first === last ? first : `${first}..${last}`)).join(",");
+}
+
+/** Return the command that takes back only these revisions below `prefix`. */
+function buildUndoCommand(prefix, revisions) {
   const escaped = toEscaped(prefix);
   const word = /^[\w./:@%+,-]+$/.test(escaped) ? escaped : `'${escaped.replaceAll("'", "'\\''")}'`;
   const scope = `${escaped.includes("\\") ? "--escaped " : ""}--prefix${prefix[0] === "-" ? "=" : " "}${word}`;
-  return `slkv undo ${scope} --to ${first - 1} --until ${last}`;
+  return `slkv undo ${scope} --revision ${formatRevisions(revisions)}`;
 }
 
 /** Delete page by page, and call `note({deleted, revision})` after each write. Return false if it was stopped. */
@@ -38,18 +48,19 @@ async function deleteInSteps(api, prefix, hasTransactions, note, isStopped) {
   return !cursor;
 }
 
-/** Return `{deleted, first, last, isRunning, isDone, isTooLarge, problem, start, stop}`, with two revisions. */
+/** Return `{deleted, revisions, isRunning, isDone, isTooLarge, problem, start, stop}`. */
 function useDeletion(prefix, hasTransactions) {
   const { api } = useStore();
   const [, render] = useState();
-  const state = useRef({ deleted: 0, first: Infinity, last: 0 }).current;
+  const state = useRef({ deleted: 0, revisions: [] }).current;
   const update = (changed) => render({ ...Object.assign(state, changed) });
   const stop = () => (state.isStopped = true);
   useLayoutEffect(() => stop, []);
 
   function note({ deleted, revision }) {
-    const [first, last] = [Math.min(state.first, revision), Math.max(state.last, revision)];
-    if (deleted > 0) update({ deleted: state.deleted + deleted, first, last });
+    if (deleted === 0) return;
+    state.revisions.push(revision);
+    update({ deleted: state.deleted + deleted });
   }
 
   async function start(count) {
@@ -75,7 +86,7 @@ export function FolderDeletion({ prefix, onClose }) {
     (key) => key.startsWith(prefix),
     [prefix],
   );
-  const { deleted, first, last, isRunning, isDone, isTooLarge } = deletion;
+  const { deleted, revisions, isRunning, isDone, isTooLarge } = deletion;
   const isAllowed = coversPrefix(caller.read, prefix) && coversPrefix(caller.write, prefix);
   const isInSteps = isTooLarge || !hasTransactions;
   const offer = isAllowed && !isDone && page?.count > 0 && `Delete ${formatCount(page.count, "key")}`;
@@ -121,7 +132,7 @@ export function FolderDeletion({ prefix, onClose }) {
         (isDone || deleted > 0) &&
         html`<p role="status">Deleted ${formatCount(deleted, "key")}${isRunning ? "…" : "."}</p>`
       }
-      ${hasTransactions && deleted > 0 && html`<${Undo} command=${buildUndoCommand(prefix, first, last)} />`}
+      ${hasTransactions && deleted > 0 && html`<${Undo} command=${buildUndoCommand(prefix, revisions)} />`}
       <${ProblemNotice} problem=${deletion.problem ?? problem} />
     <//>
   `;
