@@ -2499,6 +2499,12 @@ spec:
                     location:
                       type: string
                       description: URL of the backup that spec.bootstrap.backup has restored.
+                    warnings:
+                      type: array
+                      description: Problems that did not prevent that restore, such as a folder with several stores.
+                      x-kubernetes-list-type: atomic
+                      items:
+                        type: string
                     empty:
                       type: boolean
                       description: True if the store has started without a backup.

@@ -3795,6 +3795,13 @@ spec:
                     - Running
                     - Finished
                     type: string
+                  warnings:
+                    description: Problems that did not prevent that restore, such
+                      as a folder with several stores.
+                    items:
+                      type: string
+                    type: array
+                    x-kubernetes-list-type: atomic
                 required:
                 - state
                 type: object

@@ -63,6 +63,9 @@ class RestoreStep:
         if spec.bootstrap and before is not None and before.is_pending and after is not None and after.empty:
             event = Event(False, EventReason.STARTED_EMPTY.value, "the store starts empty: no backup was restored")
             outcome = replace(outcome, events=(*outcome.events, event))
+        if after is not None and after.warnings and after != before:
+            event = Event(True, EventReason.RESTORE_WARNING.value, "; ".join(after.warnings))
+            outcome = replace(outcome, events=(*outcome.events, event))
         if spec.backup and are_backups_suspended(spec, before) != are_backups_suspended(spec, after):
             outcome = replace(outcome, requeue_seconds=BUSY_SECONDS)  # The CronJob follows the written status.
         return replace(outcome, problem=outcome.problem or problem)

@@ -188,6 +188,17 @@ async def test_an_ambiguous_folder_shows_its_choices_and_the_field_that_selects_
     assert world.condition("Ready").message.endswith(f"{error}; --store is spec.bootstrap.backup.store")
 
 
+async def test_the_warning_of_a_restore_is_announced_once_and_outlives_the_job():
+    world = await start("Awaited")
+    run_pod(world, job := find_job(world), succeeded(7, warnings=["several stores"]))
+    end_job(world, job)
+    report_restore(world, "Finished", 7)
+    for _ in range(3):
+        await world.reconcile()
+    assert (find_job(world), world.status["restore"]["warnings"]) == (None, ["several stores"])
+    assert world.event_reasons.count("RestoreWarning") == 1
+
+
 async def test_an_empty_start_names_no_backup():
     world = await start("Awaited", writeMode="Leader", bootstrap={"backup": {**STORAGE, "allowEmpty": True}})
     run_pod(world, find_job(world), succeeded(0, location=STORAGE["url"], empty=True))

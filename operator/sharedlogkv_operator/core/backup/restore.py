@@ -70,8 +70,10 @@ def update_restore_status(
         return structs.replace(status, empty=True)
     result = job.result if job is not None and spec.bootstrap is not None and spec.bootstrap.backup else None
     if result is not None and result.revision == status.backup_revision:
-        return structs.replace(status, location=result.location)
-    return previous if previous is not None and structs.replace(previous, location=None) == status else status
+        return structs.replace(status, location=result.location, warnings=list(result.warnings))
+    if previous is not None and structs.replace(previous, location=None, warnings=[]) == status:
+        return previous
+    return status
 
 
 def choose_job_action(

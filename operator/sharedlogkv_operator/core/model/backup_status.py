@@ -67,6 +67,7 @@ class RestoreStatus(ApiStruct, frozen=True):
         state: the progress.
         backup_revision: the revision of the backup; None until a restore has begun.
         location: the URL of the backup, if the operator has restored it from object storage.
+        warnings: the warnings of that restore.
         empty: True if the restore has finished without a backup.
         manual: True while a user's restore runs instead of `spec.bootstrap`.
     """
@@ -74,6 +75,7 @@ class RestoreStatus(ApiStruct, frozen=True):
     state: RestoreState
     backup_revision: int | None = None
     location: str | None = None
+    warnings: Sequence[str] = []
     empty: bool = False
     manual: bool = False
 

@@ -65,6 +65,8 @@ class EventReason(Enum):
     """The operator has replaced the replicas of the release b693092 (CHANGELOG.md#upgrade-from-b693092)."""
     STARTED_EMPTY = "StartedEmpty"
     """The store has started without keys, because no backup was restored."""
+    RESTORE_WARNING = "RestoreWarning"
+    """Warning: check the restored data; see `status.restore.warnings`."""
     CA_ADDED = "CAAdded"
     """Warning: `ca.crt` has a new CA. Restart the clients that read it only once."""
     CA_CHANGED = "CAChanged"
