@@ -87,6 +87,29 @@ def test_a_signal_goes_to_the_command_which_keeps_the_lock_until_it_ends(setting
         assert (holder.communicate(timeout=30)[0], holder.returncode) == ("200", 3)
 
 
+@pytest.mark.parametrize("cause", ["TERM", "USR1", "lost"])
+def test_a_signal_ends_the_foreground_child_of_a_shell_that_traps_it(settings, cause: str) -> None:
+    script = "trap 'echo cleaned; exit 3' TERM USR1; sh -c 'echo $SLKV_LOCK_KEY; exec sleep 100'"
+    with locking(settings, f"trap-{cause}", "--ttl", "1h", "--", "sh", "-c", script) as holder:
+        key = holder.stdout.readline().strip()
+        if cause == "lost":
+            assert run(["del", key], settings) is ExitStatus.OK
+        else:
+            holder.send_signal(signal.Signals[f"SIG{cause}"])
+        assert holder.communicate(timeout=30)[0] == "cleaned\n"
+    assert holder.returncode == (ExitStatus.LOCK_LOST if cause == "lost" else 3)
+
+
+def test_a_child_that_handles_sigterm_and_goes_on_does_not_keep_the_lock(settings) -> None:
+    script = "(trap : TERM; echo ready; while :; do sleep 0.05; done) & wait"
+    program = "setsid", sys.executable, "-c", WITHOUT_GRACE
+    with locking(settings, "handler", "--", "sh", "-c", script, program=program) as holder:
+        assert holder.stdout.readline() == "ready\n"
+        os.killpg(holder.pid, signal.SIGTERM)
+        holder.communicate(timeout=30)  # The child would keep the pipes open.
+    assert holder.returncode == 143
+
+
 @pytest.mark.parametrize("cause", ["key deleted", "slkv killed", "slkv stopped"])
 def test_the_command_and_its_children_end_with_the_lock(settings, cause: str) -> None:
     script = "(trap '' TERM; echo $SLKV_LOCK_KEY; exec sleep 100) & wait"

@@ -405,33 +405,17 @@ os.write(1, b"%d\\n" % os.getpgrp())
 while True:
     os.write(1, b"%s %d\\n" % (role, signal.sigwait(signal.valid_signals())))
 """
-BOTH_COMMANDS = pytest.mark.parametrize("command", ["slkv run --prefix app --", "slkv lock job --ttl 600 --"])
 
 
-@BOTH_COMMANDS
-async def test_each_signal_reaches_the_same_processes_as_without_slkv_once(replica, store, command):
+async def test_each_signal_reaches_the_same_processes_as_without_slkv_once(replica, store):
     async def expect(numbers, *roles):
         lines = sorted(f"{role} {number:d}\n".encode() for number in numbers for role in roles)
         assert sorted([await slkv.stdout.readline() for _ in lines]) == lines
 
-    names = [
-        "TERM",
-        "INT",
-        "HUP",
-        "QUIT",
-        "USR1",
-        "USR2",
-        "WINCH",
-        "TTIN",
-        "TTOU",
-        "ALRM",
-        "ABRT",
-        "PWR",
-        "URG",
-        "RTMIN",
-    ]
-    numbers = [signal.Signals[f"SIG{name}"] for name in names]
-    words = "env", "--ignore-signal=HUP", "--block-signal=USR1", *command.split(), sys.executable, "-Sc", REPORTER
+    names = "TERM INT HUP QUIT USR1 USR2 WINCH TTIN TTOU ALRM ABRT PWR URG RTMIN"
+    numbers = [signal.Signals[f"SIG{name}"] for name in names.split()]
+    command = "env --ignore-signal=HUP --block-signal=USR1 slkv run --prefix app --"
+    words = *command.split(), sys.executable, "-Sc", REPORTER
     async with started(url_of(replica), *words, start_new_session=True) as slkv, asyncio.timeout(60):
         [group] = {int(await slkv.stdout.readline()) for _ in range(2)}
         for targets in ([slkv.pid], [-slkv.pid], [-slkv.pid], [-group, -slkv.pid]):
@@ -444,7 +428,7 @@ async def test_each_signal_reaches_the_same_processes_as_without_slkv_once(repli
             await expect([signal.SIGRTMAX], "main", "worker")
 
 
-@BOTH_COMMANDS
+@pytest.mark.parametrize("command", ["slkv run --prefix app --", "slkv lock job --ttl 600 --"])
 async def test_the_command_inherits_the_same_state_as_without_slkv(replica, store, output, command):
     async def describe(wrapper):
         script = f"""exec env -u LC_ALL -u LC_CTYPE --ignore-signal=HUP,CHLD --block-signal=USR1 LANG=C LISTEN_PID=$$ \\

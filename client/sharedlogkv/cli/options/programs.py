@@ -13,7 +13,6 @@ from sharedlogkv.cli.options.command import Command, Parser, UsageError
 from sharedlogkv.cli.records import Arguments, Handler
 from sharedlogkv.cli.scope import as_folder
 from sharedlogkv.cli.terminal import streams
-from sharedlogkv.cli.terminal.text import unescape_bytes
 from sharedlogkv.inputs.typed import parse_path
 
 LOCK_TTL_SECONDS: Final = 15
@@ -23,7 +22,7 @@ GRACE_SECONDS: Final = 10
 
 _LOCK_RULES: Final = (
     "The command gets the lock's key in SLKV_LOCK_KEY, and the version of that key in SLKV_FENCING_NUMBER. Signals "
-    "reach it, and its exit status is that of slkv."
+    "reach its whole process group, and its exit status is that of slkv."
 )
 _RUN_RULES: Final = (
     "The command does not start without its settings. Then it keeps the last usable ones while the store is away, a "
@@ -89,9 +88,7 @@ class RunArguments(Arguments):
 
 def _add_run(command: Parser) -> None:
     summary = "the keys below PREFIX become variables: with app/, app/db/host sets DB_HOST. Of several, the later wins"
-    command.add_argument("--prefix", type=types.parse_key, required=True, action="append", help=summary)
-    command.suffix_option = "--prefix"
-    command.add_argument("--escaped", action="store_true", help="prefixes have the escapes that `ls` prints")
+    scopes.add_prefix(command, summary=summary, takes_several=True)
     _add_program(command, form="run --prefix PREFIX")
     command.epilog = _RUN_RULES
     add = command.add_argument
@@ -157,10 +154,7 @@ def _finish_run(arguments: argparse.Namespace, words: Sequence[str]) -> None:
         arguments.pause_seconds = PAUSE_SECONDS
     if arguments.max_pause_seconds is None:
         arguments.max_pause_seconds = MAX_PAUSE_FACTOR * arguments.pause_seconds
-    try:
-        prefixes = [as_folder(unescape_bytes(each) if arguments.escaped else each) for each in arguments.prefix]
-    except ValueError as error:
-        raise UsageError(f"--escaped: {error}") from error
+    prefixes = [as_folder(prefix) for prefix in arguments.prefix]
     arguments.prefixes = [prefix for at, prefix in enumerate(prefixes, 1) if prefix not in prefixes[at:]]
 
 

@@ -61,9 +61,13 @@ def let_store_follow_prefix(command: Parser) -> None:
         command.trailing_option = "--prefix"
 
 
-def add_prefix(command: Parser, *, summary: str, is_required: bool = False) -> None:
-    """Add `--prefix` to a command whose other arguments are no keys, as `arguments.prefix`. It is None if absent."""
-    command.add_argument("--prefix", type=types.parse_key, required=is_required, help=summary)
+def add_prefix(command: Parser, *, summary: str, takes_several: bool = False) -> None:
+    """Add `--prefix` to a command whose other arguments are no keys, as `arguments.prefix`. It is None if absent.
+
+    With `takes_several`, it is a list of at least one prefix.
+    """
+    action = "append" if takes_several else "store"
+    command.add_argument("--prefix", type=types.parse_key, action=action, required=takes_several, help=summary)
     command.suffix_option = "--prefix"
     _add_escaped(command)
 
@@ -88,12 +92,14 @@ def _add_escaped(command: Parser) -> None:
 
 
 def _unescape_keys(arguments: argparse.Namespace) -> None:
-    for name in _ESCAPED_ARGUMENTS:
-        if isinstance(text := getattr(arguments, name, None), bytes):
-            try:
-                setattr(arguments, name, unescape_bytes(text))
-            except ValueError as error:
-                raise UsageError(f"--escaped: {error}") from error
+    try:
+        for name in _ESCAPED_ARGUMENTS:
+            if isinstance(given := getattr(arguments, name, None), bytes):
+                setattr(arguments, name, unescape_bytes(given))
+            elif isinstance(given, list):
+                setattr(arguments, name, [unescape_bytes(each) for each in given])
+    except ValueError as error:
+        raise UsageError(f"--escaped: {error}") from error
 
 
 def _find_scope(arguments: argparse.Namespace) -> Scope:

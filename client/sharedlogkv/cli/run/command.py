@@ -18,8 +18,9 @@ from sharedlogkv.cli.run.folder import Folder
 from sharedlogkv.cli.run.inheritance import read_environ
 from sharedlogkv.cli.run.process_group import ProcessGroup
 from sharedlogkv.cli.run.settings import Settings
-from sharedlogkv.cli.run.signal_relay import SignalRelay
+from sharedlogkv.cli.run.signal_relay import RunRelay
 from sharedlogkv.cli.run.variables import Variables, remove_credentials
+from sharedlogkv.cli.run.watchdog import Watchdog
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import format_count, shorten
 from sharedlogkv.client import Store, StoreError
@@ -37,11 +38,12 @@ async def run_with_settings(store: Store, arguments: RunArguments) -> None:
     Raises:
         CommandFailed: the settings are not usable at the start, or the command can't be started.
         CommandExited: the command has ended with a status other than 0.
-        Signalled: a signal has arrived while no command ran.
+        Signalled: a signal has arrived while no command ran, or has ended the whole process group.
     """
-    relay = SignalRelay(arguments.grace_seconds)
     bursts = Bursts(arguments.pause_seconds, arguments.max_pause_seconds)
     async with contextlib.AsyncExitStack() as stack:
+        witness = stack.enter_context(contextlib.closing(Watchdog(in_new_group=False)))
+        relay = RunRelay(witness, arguments.grace_seconds)
         stack.enter_context(relay.handle_signals())
         if isinstance(arguments.on_change, signal.Signals):
             relay.inheritance.ignored.discard(arguments.on_change)  # A shell can't trap a signal that nohup ignores.
@@ -74,7 +76,7 @@ def _build_target(arguments: RunArguments) -> Folder | Variables:
 
 
 class _Supervisor:
-    def __init__(self, settings: Settings, bursts: Bursts, relay: SignalRelay, arguments: RunArguments) -> None:
+    def __init__(self, settings: Settings, bursts: Bursts, relay: RunRelay, arguments: RunArguments) -> None:
         self._settings = settings
         self._bursts = bursts
         self._relay = relay
@@ -86,11 +88,10 @@ class _Supervisor:
         """Return the exit status of the last command."""
         while True:
             with self._relay.start(self._arguments.program, self._settings.target.environ) as command:
-                if not await self._needs_restart(command):
-                    return await self._relay.wait(command, is_patient=not self._arguments.has_grace)
-                await command.end(self._arguments.grace_seconds)
-                if self._relay.is_stopping:
-                    return await command.wait()
+                if needs_restart := await self._needs_restart(command):
+                    await command.end_from_top(self._arguments.grace_seconds)
+                if not needs_restart or self._relay.is_stopping:
+                    return await self._relay.wait(command, waits_for_servers=not self._arguments.has_grace)
 
     async def _needs_restart(self, command: ProcessGroup) -> bool:
         """Return True when the command must start again, and False when it has ended for good."""

@@ -14,7 +14,7 @@ from sharedlogkv.cli.errors import CommandExited, CommandFailed, ExitStatus
 from sharedlogkv.cli.options.programs import LockArguments
 from sharedlogkv.cli.run.cron import claim_run
 from sharedlogkv.cli.run.inheritance import read_environ
-from sharedlogkv.cli.run.signal_relay import SignalRelay
+from sharedlogkv.cli.run.signal_relay import LockRelay
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import escape_bytes, shorten
 from sharedlogkv.client import HeldLock, LockTimeout, Store, StoreError
@@ -38,7 +38,7 @@ async def run_with_lock(store: Store, arguments: LockArguments) -> None:
         CommandExited: the command has ended with a status other than 0.
         Signalled: a signal has arrived while no command ran.
     """
-    relay = SignalRelay(STOP_SECONDS, holds_lock=True)
+    relay = LockRelay()
     is_mailed = arguments.cron_seconds is not None and not sys.stderr.isatty()  # cron mails any output
     with relay.handle_signals(), streams.hide_log(below=logging.ERROR if is_mailed else logging.NOTSET):
         try:
@@ -54,7 +54,7 @@ async def run_with_lock(store: Store, arguments: LockArguments) -> None:
             raise CommandExited(status)
 
 
-async def _hold(store: Store, arguments: LockArguments, relay: SignalRelay) -> int:
+async def _hold(store: Store, arguments: LockArguments, relay: LockRelay) -> int:
     started_at, holder = datetime.now(UTC), f"{socket.gethostname()}:{os.getpid()}"
     async with _acquire(store, arguments, holder) as lock:
         if not arguments.program:
@@ -107,14 +107,13 @@ def _announce(lock: HeldLock, arguments: LockArguments) -> None:
         streams.write_lines([f"locked, fencing number {lock.fencing_number}"])
 
 
-async def _run_command(lock: HeldLock, arguments: LockArguments, relay: SignalRelay) -> int:
+async def _run_command(lock: HeldLock, arguments: LockArguments, relay: LockRelay) -> int:
     environ = {**read_environ(), "SLKV_FENCING_NUMBER": str(lock.fencing_number)}
     if "\0" not in lock.key:  # A variable can't contain a zero byte.
         environ["SLKV_LOCK_KEY"] = lock.key
     with relay.start(arguments.program, environ) as command:
         try:
-            return await relay.wait(command)
+            return await relay.wait(command, STOP_SECONDS)
         except asyncio.CancelledError:  # The lock is lost.
-            seconds = lock.lease.ttl_seconds * GRACE_FRACTION
-            await command.end(seconds / 2, last_seconds=seconds / 2)
+            await command.end_together(lock.lease.ttl_seconds * GRACE_FRACTION)
             raise

@@ -1,7 +1,7 @@
 """The command of `slkv lock` or `run` with its children, in a process group of their own.
 
 A server stops its own workers, which would die of a signal in the middle of a task. A shell dies at once, and tells no
-child. So a signal goes to the *topmost* processes: the command, and after its end each process whose parent has ended.
+child. So `run` signals the *topmost* processes: the command, and after its end each process whose parent has ended.
 """
 
 import asyncio
@@ -39,6 +39,7 @@ class ProcessGroup:
     ) -> None:
         self._may_suspend = may_suspend
         self._ended = asyncio.Event()
+        self._is_ending = False  # All processes are meant to end, not only the command.
         self._told: dict[int, set[int]] = {}  # the processes that have got each signal
         self._watchdog = Watchdog(in_new_group=True)
         self._watchdog.guard(self._watchdog.pid)
@@ -51,8 +52,8 @@ class ProcessGroup:
         self._groups = self._watchdog.pid, self._process.pid
 
     def close(self) -> None:
-        """Kill all processes unless the command has ended, and take the terminal back."""
-        if self._process.returncode is None:
+        """Kill all processes unless the command has ended normally, and take the terminal back."""
+        if self._process.returncode is None or self._is_ending:
             self.signal_all(signal.SIGKILL)
             self._process.wait()
         _move_terminal(self._groups, os.getpgrp())
@@ -62,7 +63,7 @@ class ProcessGroup:
         """Send a signal to all processes."""
         for group in self._groups:
             _kill(-group, number)
-        self.has_got(number)  # Otherwise the watchdog's report would pass for a signal from outside.
+        self._told[number] = set(self._list_members())
 
     def signal_topmost(self, number: int) -> None:
         """Send a signal to the command, or to the processes that it has left."""
@@ -85,31 +86,38 @@ class ProcessGroup:
         status: int = self._process.returncode
         return status if status >= 0 else 128 - status
 
-    async def pass_down(self, number: int, timeout_seconds: float) -> bool:
-        """Let each process get a signal once, when it is topmost. Return True if all have ended within the time."""
-        if self._watchdog.pid in self._groups:  # The group is never empty while the first watchdog is in it.
+    async def wait_for_all(self, timeout_seconds: float, *, pass_down: int | None = None) -> bool:
+        """Return True if all processes end in time. Each gets the signal `pass_down` once, when it is topmost."""
+        if not self._is_ending:  # The group is never empty while the first watchdog is in it.
+            self._is_ending = True
             first, self._watchdog = self._watchdog, Watchdog(in_new_group=True)
             self._watchdog.guard(*self._groups)
             first.close()
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(timeout_seconds):
                 while topmost := self._list_topmost():  # No event reports the end of a grandchild.
-                    self._tell(topmost, number)
+                    if pass_down is not None:
+                        self._tell(topmost, pass_down)
                     await (asyncio.sleep(_POLL_SECONDS) if self._ended.is_set() else self._ended.wait())
                 return True
         return False
 
-    async def end(self, grace_seconds: float, *, last_seconds: float = _KILL_SECONDS) -> None:
-        """Pass SIGTERM down. After the grace time all other processes get it too, and after `last_seconds` SIGKILL."""
-        try:
-            if await self.pass_down(signal.SIGTERM, grace_seconds):
-                return
+    async def end_together(self, grace_seconds: float) -> None:
+        """Send SIGTERM to all processes, and SIGKILL after the grace time."""
+        self.signal_all(signal.SIGTERM)
+        await self._kill_after(grace_seconds)
+
+    async def end_from_top(self, grace_seconds: float) -> None:
+        """Pass SIGTERM down. After the grace time all other processes get it too, and a moment later SIGKILL."""
+        if not await self.wait_for_all(grace_seconds, pass_down=signal.SIGTERM):
             streams.note(f"the command has not ended within {grace_seconds:g}s after SIGTERM; ending all its processes")
             self._tell(self._list_members(), signal.SIGTERM)
-            await self.pass_down(signal.SIGTERM, min(grace_seconds, last_seconds))
-        finally:
-            self.signal_all(signal.SIGKILL)
-        await self.pass_down(signal.SIGKILL, min(grace_seconds, _KILL_SECONDS))
+        await self._kill_after(min(grace_seconds, _KILL_SECONDS))
+
+    async def _kill_after(self, seconds: float) -> None:
+        await self.wait_for_all(seconds)
+        self.signal_all(signal.SIGKILL)
+        await self.wait_for_all(min(seconds, _KILL_SECONDS))
 
     def check(self) -> None:
         """Check the children. As a container's process 1, `slkv` also inherits orphans, and must reap them."""

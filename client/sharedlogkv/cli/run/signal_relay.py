@@ -1,14 +1,6 @@
-"""The signals of `slkv lock` and `slkv run`. Each reaches the processes that it would reach without `slkv`, once.
+"""The signals of `slkv lock` and `slkv run`: a running command gets them, and without a command they end `slkv`."""
 
-| a signal is sent to | as by | `slkv` passes it to |
-|---|---|---|
-| `slkv` alone | kubelet, Docker, `kill PID` | the command alone |
-| the process group of `slkv` | a terminal, `timeout`, `kill %1` | the command's process group |
-| all processes | systemd | no process |
-
-The system does not tell the receiver which case it is. So a watchdog in each of the two groups is the witness.
-"""
-
+import abc
 import asyncio
 import contextlib
 import math
@@ -17,14 +9,14 @@ import termios
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from sharedlogkv.cli.errors import CommandExited, Signalled
+from sharedlogkv.cli.errors import Signalled
 from sharedlogkv.cli.run.inheritance import Inheritance
 from sharedlogkv.cli.run.process_group import ProcessGroup
 from sharedlogkv.cli.run.watchdog import Watchdog
 from sharedlogkv.cli.terminal import streams
 
 DELAY_SECONDS: Final = 0.05
-"""A signal is passed on after this time, in which a sender to all processes also reaches the watchdogs."""
+"""`run` passes a signal on after this time, in which a sender to all processes also reaches the watchdogs."""
 
 _ENDING: Final = (signal.SIGINT, signal.SIGTERM)
 _UNHANDLED: Final = ("KILL", "STOP", "PIPE", "XFSZ", "SEGV", "BUS", "FPE", "ILL", "TRAP", "SYS")
@@ -34,36 +26,23 @@ _HARMLESS: Final = ("CHLD", "CONT", "INFO", "TSTP", "TTIN", "TTOU", "URG", "WINC
 """All other signals end `slkv` while no command runs."""
 
 
-class SignalRelay:
-    """Runs one command at a time, and passes signals on to it.
+class SignalRelay(abc.ABC):
+    """Runs one command at a time. A subclass decides which of the command's processes get a signal."""
 
-    Args:
-        grace_seconds: the time for the processes that a stopped command leaves. See `wait`.
-        holds_lock: the command can't be suspended, and SIGHUP may ask it to end.
-    """
+    _may_suspend: bool
 
-    def __init__(self, grace_seconds: float, *, holds_lock: bool = False) -> None:
+    def __init__(self) -> None:
         self.inheritance = Inheritance()
-        self._grace_seconds = grace_seconds
-        self._holds_lock = holds_lock
         self._loop, self._task = asyncio.get_running_loop(), asyncio.current_task()
-        self._running: tuple[ProcessGroup, Watchdog] | None = None
-        self._stop_signal: int | None = None
-        self._stopping_until = -math.inf
-        self._group_signals: set[int] = set()
-
-    @property
-    def is_stopping(self) -> bool:
-        """True once the command was asked to end. SIGQUIT counts only for the grace time: Java just prints stacks."""
-        return self._loop.time() < self._stopping_until
+        self._command: ProcessGroup | None = None
+        self._cancelling_signal: int | None = None
 
     @contextlib.contextmanager
     def handle_signals(self) -> Iterator[None]:
-        """Handle signals during the block. That includes ignored and blocked ones, which the command may take up.
+        """Handle signals during the block. That includes ignored and blocked ones, which the command may handle.
 
         Raises:
-            Signalled: a signal has arrived while no command ran. Or one for the whole group has ended the command:
-                a shell's loop and systemd tell that from an exit status.
+            Signalled: a signal has arrived while no command ran.
         """
         before = {number: signal.getsignal(number) for number in signal.valid_signals() - _find_numbers(_UNHANDLED)}
         with contextlib.suppress(termios.error):
@@ -75,13 +54,9 @@ class SignalRelay:
         try:
             yield
         except asyncio.CancelledError:
-            if self._stop_signal is None:
+            if self._cancelling_signal is None:
                 raise
-            raise Signalled(self._stop_signal) from None
-        except CommandExited as exited:
-            if exited.status - 128 in self._group_signals.intersection(_ENDING):
-                raise Signalled(exited.status - 128) from None
-            raise
+            raise Signalled(self._cancelling_signal) from None
         finally:
             signal.pthread_sigmask(signal.SIG_SETMASK, blocked)
             for number, handler in before.items():
@@ -91,63 +66,128 @@ class SignalRelay:
     @contextlib.contextmanager
     def start(self, words: Sequence[str], environ: Mapping[str, str]) -> Iterator[ProcessGroup]:
         """Run a command during the block. See `ProcessGroup`."""
-        with contextlib.closing(Watchdog(in_new_group=False)) as witness:
-            command = ProcessGroup(words, environ, self.inheritance, may_suspend=not self._holds_lock)
-            self._running = command, witness
-            try:
-                yield command
-            finally:
-                self._running = self._stop_signal = None
-                command.close()
-
-    async def wait(self, command: ProcessGroup, *, is_patient: bool = True) -> int:
-        """Return the command's exit status. If a signal has ended the command, first see to the processes that it left.
-
-        They get that signal, SIGTERM after the grace time, and SIGKILL after twice this time. But if a shell has died
-        of SIGINT or SIGTERM, and its server handles the signal, `is_patient` gives the server all the time it needs.
-        """
-        status = await command.wait()
-        if self.is_stopping or status - 128 in signal.valid_signals():
-            await asyncio.sleep(2 * DELAY_SECONDS)  # The same signal may be on its way through `slkv`.
-            cause = status - 128
-            request = self._stop_signal if self.is_stopping else None
-            number = request or (cause if cause > 0 and command.has_got(cause) else signal.SIGTERM)
-            await command.pass_down(number, self._grace_seconds)
-            if is_patient and cause in _ENDING and command.handles(cause):
-                streams.note("waiting for the command's children to end")
-                while command.handles(cause):
-                    await command.pass_down(number, 1)
-            await command.end(self._grace_seconds)
-        return status
+        command = self._command = ProcessGroup(words, environ, self.inheritance, may_suspend=self._may_suspend)
+        try:
+            yield command
+        finally:
+            self._command = None
+            command.close()
 
     def _receive(self, number: int) -> None:
-        is_ignored = number in self.inheritance.ignored
-        if number == signal.SIGTSTP and self._holds_lock:
+        if number == signal.SIGTSTP and not self._may_suspend:
             streams.note("this can't be suspended; Ctrl-C ends it")
-        elif self._running is None:
-            if self._task is not None and not is_ignored and number not in _find_numbers(_HARMLESS):
-                self._stop_signal = number
+        elif self._command is None:
+            if self._task is not None and number not in self.inheritance.ignored | _find_numbers(_HARMLESS):
+                self._cancelling_signal = number
                 self._task.cancel()
         elif number == signal.SIGCHLD:
-            self._running[0].check()
+            self._command.check()
         else:
-            if number in (*_ENDING, signal.SIGQUIT) or (number == signal.SIGHUP and self._holds_lock):
-                is_final = not is_ignored and (number in _ENDING or self._holds_lock)
-                until = math.inf if is_final else self._loop.time() + self._grace_seconds
-                self._stop_signal, self._stopping_until = number, max(until, self._stopping_until)
-            self._loop.call_later(DELAY_SECONDS, self._relay, number, *self._running)
+            self._pass_on(number, self._command)
 
-    def _relay(self, number: int, command: ProcessGroup, witness: Watchdog) -> None:
-        if self._running != (command, witness):
+    @abc.abstractmethod
+    def _pass_on(self, number: int, command: ProcessGroup) -> None: ...
+
+
+class LockRelay(SignalRelay):
+    """Passes each signal to the command's whole group. Scripts rely on this to stop a job with all its steps."""
+
+    _may_suspend = False  # A suspended `slkv` would lose its lock.
+    _is_stopping = False
+
+    async def wait(self, command: ProcessGroup, grace_seconds: float) -> int:
+        """Return the command's exit status. If a signal has ended the command, first wait for its children.
+
+        They have got that signal too. They get SIGTERM after the grace time, and SIGKILL after twice this time.
+        """
+        status = await command.wait()
+        if self._is_stopping or status - 128 in signal.valid_signals():  # A terminal's signals bypass `slkv`.
+            await command.wait_for_all(grace_seconds)
+            await command.end_together(grace_seconds)
+        return status
+
+    def _pass_on(self, number: int, command: ProcessGroup) -> None:
+        if number not in self.inheritance.ignored:
+            self._is_stopping |= number in (*_ENDING, signal.SIGHUP, signal.SIGQUIT)
+            command.signal_all(number)
+
+
+class RunRelay(SignalRelay):
+    """Passes each signal to the processes that would get it without `slkv`, once.
+
+    | a signal is sent to | for example by | `slkv` passes it to |
+    |---|---|---|
+    | `slkv` alone | kubelet, Docker, `kill PID` | the command alone |
+    | the process group of `slkv` | a terminal, `timeout`, `kill %1` | the command's process group |
+    | all processes | systemd | no process |
+
+    The system does not tell the receiver which case it is. So each of the two groups has a watchdog that reports its
+    own signals. `witness` is the watchdog in the group of `slkv`.
+    """
+
+    _may_suspend = True
+
+    def __init__(self, witness: Watchdog, grace_seconds: float) -> None:
+        super().__init__()
+        self._witness = witness
+        self._grace_seconds = grace_seconds
+        self._stop_signal: int = signal.SIGTERM
+        self._stopping_until = -math.inf
+        self._group_signals: set[int] = set()
+
+    @property
+    def is_stopping(self) -> bool:
+        """True once the command was asked to end. SIGQUIT counts only for the grace time: Java just prints stacks."""
+        return self._loop.time() < self._stopping_until
+
+    async def wait(self, command: ProcessGroup, *, waits_for_servers: bool) -> int:
+        """Return the command's exit status. If a signal has ended the command, first end the processes that it left.
+
+        They get that signal, SIGTERM after the grace time, and SIGKILL after twice this time. `waits_for_servers` lifts
+        these limits if a shell has died of SIGINT or SIGTERM, and has left a process with a handler for that signal.
+
+        Raises:
+            Signalled: SIGINT or SIGTERM for the whole group has ended the command. `slkv` must die of it too, or a
+                shell's loop would go on, and systemd would report a failure.
+        """
+        status = await command.wait()
+        cause = status - 128
+        if not self.is_stopping and cause not in signal.valid_signals():
+            return status
+        await asyncio.sleep(2 * DELAY_SECONDS)  # The same signal may be on its way through `slkv`.
+        if self.is_stopping:
+            number = self._stop_signal
+        else:
+            number = cause if cause > 0 and command.has_got(cause) else signal.SIGTERM
+        await command.wait_for_all(self._grace_seconds, pass_down=number)
+        if waits_for_servers and cause in _ENDING and command.handles(cause):
+            streams.note("waiting for the command's children to end")
+            while command.handles(cause):
+                await command.wait_for_all(1, pass_down=number)
+        await command.end_from_top(self._grace_seconds)
+        if cause in _ENDING and cause in self._group_signals:
+            raise Signalled(cause)
+        return status
+
+    def _pass_on(self, number: int, command: ProcessGroup) -> None:
+        if number in (*_ENDING, signal.SIGQUIT):
+            is_final = number in _ENDING and number not in self.inheritance.ignored
+            until = math.inf if is_final else self._loop.time() + self._grace_seconds
+            self._stop_signal, self._stopping_until = number, max(until, self._stopping_until)
+        self._loop.call_later(DELAY_SECONDS, self._deliver, number, command)
+
+    def _deliver(self, number: int, command: ProcessGroup) -> None:
+        if command is not self._command:
             return
         if number == signal.SIGCONT:  # The terminal may have stopped the whole group.
             command.signal_all(number)
-        elif not witness.has_seen(number):
+        elif not self._witness.has_seen(number):
             command.signal_topmost(number)
         else:
             self._group_signals.add(number)
             if not command.has_got(number):
                 command.signal_all(number)
+                command.has_got(number)  # Otherwise this signal would pass for the next one from outside.
 
 
 def _find_numbers(names: Sequence[str]) -> set[int]:

@@ -27,7 +27,7 @@ finally:
         except OSError:
             pass
 """
-"""Each line of its input asks about a signal, or names a group as kill(1) does. It kills these when the input ends."""
+"""The line `15` asks about signal 15, and gets `1` or `0`. The line `-42` has group 42 killed when the input ends."""
 
 _ANSWER_SECONDS: Final = 2.0
 
@@ -48,13 +48,13 @@ class Watchdog:
     def __init__(self, *, in_new_group: bool) -> None:
         self._socket, other_end = socket.socketpair()
         self._socket.settimeout(_ANSWER_SECONDS)
-        self._open_questions = 0
+        self._open_questions = 0  # After a timeout, the late answer must be skipped.
         with other_end, block_signals(signal.valid_signals()):  # The process inherits this until it has its handlers.
             self._process = subprocess.Popen(
                 ["watchdog", "-SPc", _PROGRAM],  # Python's path could match a `pkill -f` that is meant for `slkv`.
                 executable=sys.executable,
                 env={name: value for name, value in os.environ.items() if not name.startswith("PYTHON")}
-                | {"PYTHONHOME": f"{sys.base_prefix}:{sys.base_exec_prefix}"},
+                | {"PYTHONHOME": f"{sys.base_prefix}:{sys.base_exec_prefix}"},  # Python can't derive it from that name.
                 stdin=other_end.fileno(),
                 stdout=subprocess.DEVNULL,
                 stderr=subprocess.DEVNULL,
@@ -71,7 +71,7 @@ class Watchdog:
         """Return True if the process has got this signal in the last 5 seconds, and after the last such question."""
         assert number > 0
         answer = b""
-        with contextlib.suppress(OSError):  # Somebody has stopped or killed it.
+        with contextlib.suppress(OSError):  # The process is stopped or dead.
             self._socket.sendall(b"%d\n" % number)
             self._open_questions += 1
             while self._open_questions:
