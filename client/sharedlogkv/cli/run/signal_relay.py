@@ -122,7 +122,8 @@ class RunRelay(SignalRelay):
     | all processes | systemd | no process |
 
     The system does not tell the receiver which case it is. So each of the two groups has a watchdog that reports its
-    own signals. `witness` is the watchdog in the group of `slkv`.
+    own signals. `witness` is the watchdog in the group of `slkv`. Repeats of a signal within `DELAY_SECONDS` count
+    as one report, so only the command gets the repeats.
     """
 
     _may_suspend = True
