@@ -28,7 +28,8 @@ _UNITS: Final = {
 _UNIT_MS: Final = {name: ms for names, ms in _UNITS.items() for name in names.split()}
 _DURATION_PART: Final = re.compile(rf"{_AMOUNT}({'|'.join(_UNIT_MS)})(?![a-z]) ?")
 _DURATION: Final = re.compile(rf"(?:{_DURATION_PART.pattern}){{1,5}}")
-_MAYBE_MONTHS: Final = re.compile(rf"{_AMOUNT}M( ?{_AMOUNT}[wWdDhH].*)?|(?i:.*y[a-z]* ?{_AMOUNT}m(?![a-z]).*)")
+_MAYBE_MONTHS: Final = re.compile(rf"{_AMOUNT}M( ?{_AMOUNT}[wWdDhH].*)?|(?i:{_AMOUNT}y[a-z]* ?{_AMOUNT}m(?![a-z]).*)")
+"""Such as `1M`, `1M15d` and `1y6m`."""
 _SIZE: Final = re.compile(rf"{_AMOUNT}(?:([kmgt])(i?))?b?")
 
 

@@ -115,3 +115,7 @@ def test_a_port_alone_is_on_this_machine():
 def test_an_origin_gets_the_form_that_browsers_send():
     origins = ["HTTPS://App.example/", "https://app.example:443", "http://app.example:443"]
     assert list(map(parse_origin, origins)) == ["https://app.example", "https://app.example", "http://app.example:443"]
+
+
+def test_m_after_days_means_minutes():
+    assert parse_seconds("1 day 2m") == 86_520
