@@ -39,7 +39,7 @@ class Record:
 
     @classmethod
     def select(cls, values: Mapping[str, object]) -> Self:
-        """Return a record with those of `values` that are its fields."""
+        """Return a record with its fields taken from `values`. Other entries are ignored."""
         names = [name for base in cls.__mro__[:-1] for name in base.__annotations__]
         return cls(**{name: values[name] if name in values else getattr(cls, name) for name in names})
 

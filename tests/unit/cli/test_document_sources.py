@@ -136,6 +136,9 @@ def test_a_note_names_a_value_that_may_surprise(read, capfd, name, content, valu
     ("name", "content", "line", "cause"),
     [
         ("a.yml", "a:\n\tb: hush", 2, "no tabs"),
+        ("a.yml", "a:\n  b: 1\n\tc: hush", 3, "no tabs"),
+        ("a.yml", "a: |\n\thush", 2, "no tabs"),
+        ("a.yml", '{a: 1,\n\tb: "\\q"}', 2, "unknown escape"),
         ("a.yml", "a:\n\u00a0\u00a0b: hush", 2, "no-break space"),
         ("a.yml", "a:\n  b: 1\na:\n  c: 2", 3, "'a' is also in .*line 1"),
         ("a.yml", "a:\n- b: 1\n  b: 2", 3, "'b' is also in .*line 2"),
@@ -191,9 +194,36 @@ def test_deeply_nested_toml_is_refused(read, content):
 
 def test_a_fault_after_a_guess_names_the_option(read, capfd):
     with pytest.raises(CommandFailed, match="line 2"):
-        read("piped", "a = 1\n[b]\nc = 2")
+        read("piped", "a = 1\nb: 2")
     assert "was read as env; for another format, add --format" in capfd.readouterr().err
-    assert read("piped", "a = 1\n[b]\nc = 2", "--format", "toml") == {"a": "1", "b/c": "2"}
+    assert read("piped", "a = 1\nb: 2", "--format", "properties") == {"a": "1", "b": "2"}
+
+
+def test_a_table_tells_piped_toml_from_a_dotenv_file(read):
+    assert read("piped", "a = 1\r\n[b]\r\nc = 2") == {"a": "1", "b/c": "2"}
+    assert read("piped", 'a="\n[b]\nc = 2"') == {"a": "\n[b]\nc = 2"}
+
+
+@pytest.mark.parametrize("content", ["404: Not Found", "Error: forbidden", "fatal: bad object\nhint: fetch", "[1]"])
+def test_the_output_of_a_failed_program_is_not_taken_for_settings(read, content):
+    with pytest.raises(CommandFailed, match="format is not known"):
+        read("piped", content)
+
+
+def test_a_single_chosen_key_must_have_one_value(read):
+    with pytest.raises(CommandFailed, match="line 2: 'a/b' has another value"):
+        read("a.yml", "a: {b: 1}\na/b: 2", "--from-prefix", "a/b")
+
+
+def test_json_with_an_api_version_keeps_its_arrays_as_written(read):
+    array = '[{"//": "one", "//": "two"}]'
+    assert read("a.json", f'{{"apiVersion": "v1", "a": {array}}}') == {"apiVersion": "v1", "a": array}
+
+
+def test_a_config_map_is_recognised_when_its_kind_follows_much_data(read):
+    large = HEAD | {"kind": "ConfigMap", "data": {"a": "x" * 100_000}}
+    for document in (large, build_list(large)):
+        assert read("piped", json.dumps(document, sort_keys=True, indent=4)) == large["data"]
 
 
 @pytest.mark.parametrize(("name", "separator"), [("a.yml", "---"), ("a.properties", "#---")])
@@ -237,6 +267,7 @@ def test_options_still_reach_the_fields_of_an_object(read, capfd):
     assert read("a.json", json.dumps(CONFIG_MAP), "--from-prefix", "data") == CONFIG_MAP["data"]
     assert read("a.json", json.dumps(CONFIG_MAP), "--from-prefix", "metadata/labels") == {"a": "b"}
     assert read("a.json", json.dumps(CONFIG_MAP), "--format", "json")["data/PORT"] == "010"
+    assert capfd.readouterr().err.count("all fields of the ConfigMap become keys") == 1
     assert read("a.json", json.dumps(SECRET), "--from-prefix", "data/") == SECRET["data"]
     assert "the Secret stays in base64" in capfd.readouterr().err
 

@@ -338,6 +338,14 @@ def test_an_env_export_comes_back_and_a_shell_reads_the_same(save):
     assert output.split(b"\0")[:-1] == list(items.values())
 
 
+def test_a_hash_after_an_escaped_quote_begins_no_comment(save):
+    assert read_source(save(rb"A='color: \'#fff\''", ".env")) == {b"A": b"color: '#fff'"}
+
+
+def test_backticks_in_passwords_swallow_no_variable(save):
+    assert read_source(save(b"A=`x\nB=y`\nC=`z\nMQ==`", ".env")) == {b"A": b"`x", b"B": b"y`", b"C": b"z\nMQ=="}
+
+
 def test_python_dotenv_reads_an_exported_value_or_a_note_names_its_key(save, capfd):
     choose, pieces = random.Random(2), [*"'\"\\$`#= \n\rn5", "${HOME}"]
     for number in range(300):

@@ -132,3 +132,9 @@ def test_a_wrong_argument_gets_its_cause_first_and_shows_no_private_key(words, c
     assert words.split()[0] in cause
     assert "QQQ" not in cause
     assert advice == "See `slkv backup --help` for the usage."
+
+
+def test_completion_warns_of_an_option_for_a_store(capfd):
+    for words in (["completion", "bash"], ["--url", "a", "completion", "bash"]):
+        parse_arguments(words, {"SLKV_URL": "b"}, is_plugin=False)
+        assert ("is not used" in capfd.readouterr().err) == ("--url" in words)

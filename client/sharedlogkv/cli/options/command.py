@@ -47,7 +47,7 @@ class Parser(argparse.ArgumentParser):
         for action, values in self._given.items():
             for value in (each for each in values if each not in ("", values[-1])):
                 unused = f"{'/'.join(action.option_strings)} {re.sub(_SECRET, '...', value)}"
-                streams.note(f"warning: {unused} is not used, because the option is repeated and the last one wins")
+                streams.warn_unused(unused, "the option is repeated and the last one wins")
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
         """Parse the words, after `trailing_option` and `suffix_option` have moved to where argparse needs them."""
@@ -66,6 +66,7 @@ class Parser(argparse.ArgumentParser):
         return arguments, rest
 
     def _get_values(self, action: argparse.Action, arg_strings: list[str]) -> Any:
+        """Keep the typed values for `warn_of_repeats`. argparse has no public hook before their conversion."""
         if isinstance(action, argparse._StoreAction):
             self._given.setdefault(action, []).append(" ".join(arg_strings))
         return super()._get_values(action, arg_strings)

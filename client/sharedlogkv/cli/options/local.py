@@ -7,7 +7,8 @@ from typing import Final, Literal
 
 from sharedlogkv.cli import argument_types as types
 from sharedlogkv.cli.options.command import Command, Parser, UsageError
-from sharedlogkv.cli.records import Arguments, Handler, Invocation, Needs
+from sharedlogkv.cli.records import Handler, Invocation, Needs
+from sharedlogkv.cli.terminal import streams
 from sharedlogkv.inputs.store_access import DEFAULT_HOST, DEFAULT_PORT
 
 DEFAULT_ETCD_PORT: Final = 2379
@@ -47,8 +48,12 @@ def _add_serve(command: Parser) -> None:
     command.add_argument("--etcd-user-management", action="store_true", help="allow users and roles through etcd's API")
 
 
+def _has_common_option(arguments: argparse.Namespace) -> bool:
+    return bool(arguments.connection_words or arguments.timeout_seconds or arguments.output != "text")
+
+
 def _finish_serve(arguments: argparse.Namespace, _words: Sequence[str]) -> None:
-    if arguments.connection_words or arguments.timeout_seconds or arguments.output != "text":
+    if _has_common_option(arguments):
         raise UsageError("`serve` takes only the options of `serve --help`; the others are for connecting to a store")
 
 
@@ -72,19 +77,35 @@ def _add_completion(command: Parser) -> None:
     command.add_argument("shell", **types.one_of("bash", "zsh", "fish"))
 
 
+def _finish_completion(arguments: argparse.Namespace, _words: Sequence[str]) -> None:
+    if _has_common_option(arguments):
+        streams.warn_unused("an option before `completion`", "the script is the same for all stores")
+
+
 def _finish_status(arguments: argparse.Namespace, _words: Sequence[str]) -> None:
     arguments.timeout_seconds = arguments.timeout_seconds or STATUS_TIMEOUT_SECONDS
 
 
-_STATUS: Final = Handler("endpoint_status:show_endpoints", Needs.CONNECTION), Arguments
-_SERVE: Final = Handler("serve:serve", Needs.NOTHING), ServeArguments
-_NO_HANDLER: Final = Handler("", Needs.NOTHING), Invocation
-_COMPLETION: Final = Handler("completion:show_completion_script", Needs.NOTHING), CompletionArguments
+_STATUS: Final = Handler("endpoint_status:show_endpoints", Needs.CONNECTION)
+_SERVE: Final = Handler("serve:serve", Needs.NOTHING)
+_NONE: Final = Handler("", Needs.NOTHING)
 COMMANDS: Final = (
-    Command("status", "show whether each URL serves", *_STATUS, finish=_finish_status),
-    Command("serve", "run a store on this machine until Ctrl-C", *_SERVE, _add_serve, _finish_serve),
+    Command("status", "show whether each URL serves", _STATUS, finish=_finish_status),
+    Command("serve", "run a store on this machine until Ctrl-C", _SERVE, ServeArguments, _add_serve, _finish_serve),
     Command(
-        "check-kafka", "check whether a Kafka can hold a store", *_NO_HANDLER, _add_check_kafka, _refuse_check_kafka
+        "check-kafka",
+        "check whether a Kafka can hold a store",
+        _NONE,
+        Invocation,
+        _add_check_kafka,
+        _refuse_check_kafka,
     ),
-    Command("completion", "print the script for a shell's completion", *_COMPLETION, _add_completion),
+    Command(
+        "completion",
+        "print the script for a shell's completion",
+        Handler("completion:show_completion_script", Needs.NOTHING),
+        CompletionArguments,
+        _add_completion,
+        _finish_completion,
+    ),
 )

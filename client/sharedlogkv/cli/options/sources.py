@@ -41,7 +41,7 @@ def add_source(command: Parser) -> None:
     add_identities(command)
     add = command.add_argument_group("options of the source").add_argument
     add("--format", **types.one_of(*IMPORT_FORMATS), help="default: by the source's content and name")
-    summary = "take the source's keys below this prefix, or this one key, and put them below --prefix; '' takes all"
+    summary = "take the source's keys with this prefix, or this one key, and replace it with --prefix; '' takes all"
     add("--from-prefix", metavar="PREFIX", type=os.fsencode, help=summary)
     summary = 'store a nested object as one value; by default, {"db": {"host": "x"}} gives the key db/host'
     add("--keep-objects", action="store_true", help=summary)

@@ -41,7 +41,7 @@ def check_size(value_bytes: int, origin: str) -> None:
 
 
 class Remarks:
-    """Notes about single keys, of which a file may cause thousands."""
+    """Collects notes about single keys. A file may cause thousands, so only the first few of each text are shown."""
 
     def __init__(self) -> None:
         self._remarks = collections.defaultdict[str, list[str]](list)
@@ -74,6 +74,7 @@ class Collector(Remarks):
 
     Attributes:
         is_secret: a reader sets it if no value may be shown.
+        faults: the number of names that are left out for their wrong content.
     """
 
     def __init__(
@@ -88,12 +89,12 @@ class Collector(Remarks):
         self._left_out = left_out
         self._advance = advance
         self._typed_prefix = prefix
-        self._whole_name = from_prefix or b""
-        self._named: tuple[bytes, str] | None = None  # the value and the origin of `_whole_name`
+        self._typed_from_prefix = from_prefix or b""
+        self._exact_matches: list[tuple[bytes, str]] = []  # the values and origins of the name `_typed_from_prefix`
 
     def keep_names(self) -> None:
         """Take the names that have the prefix already, as if the user had also given it as `from_prefix`."""
-        self.from_prefix, self._whole_name = self.prefix, self._typed_prefix
+        self.from_prefix, self._typed_from_prefix = self.prefix, self._typed_prefix
 
     def add(self, name: bytes, value: bytes, origin: str) -> bool:
         """Keep a value, and return True, if the name is one to take.
@@ -104,8 +105,8 @@ class Collector(Remarks):
         self._advance()
         if (key := self._find_key(name)) is not None:
             self._keep(key, name, value, origin)
-        elif name and name == self._whole_name:
-            self._named = value, origin
+        elif name and name == self._typed_from_prefix:
+            self._exact_matches.append((value, origin))
         return key is not None
 
     def _keep(self, key: bytes, name: bytes, value: bytes, origin: str) -> None:
@@ -137,17 +138,21 @@ class Collector(Remarks):
             self._left_out.add(key)
         if folder is not None:
             self._left_out.add(folder, b"children")
-        if key is not None or folder is not None or name == self._whole_name:
+        if key is not None or folder is not None or name == self._typed_from_prefix:
             self.faults += is_fault
             self.remark(origin, f"left out, because {reason}")
 
     def finish(self) -> Scope:
-        """Return the scope of the keys. It is one key if `from_prefix` is a whole name, with no names below it."""
-        if self._named is not None and not self._keys and not self._left_out:
+        """Return the scope of the keys. It is one key if `from_prefix` is a whole name, with no names below it.
+
+        As with `cp`, `prefix` is then the new key, or its folder if it ends with a slash.
+        """
+        if self._exact_matches and not self._keys and not self._left_out:
             is_folder = self._typed_prefix == self.prefix
-            key = self.prefix + self._whole_name.rpartition(b"/")[2] if is_folder else self._typed_prefix
-            self._keep(key, self._whole_name, *self._named)
+            key = self.prefix + self._typed_from_prefix.rpartition(b"/")[2] if is_folder else self._typed_prefix
+            for value, origin in self._exact_matches:
+                self._keep(key, self._typed_from_prefix, value, origin)
             return Scope(key, is_prefix=False)
-        if self._named is not None:
-            self.remark(quote(self._whole_name), "left out, because the prefix means the keys below it")
+        if self._exact_matches:
+            self.remark(quote(self._typed_from_prefix), "left out, because the prefix means the keys below it")
         return Scope(self.prefix, is_prefix=True)

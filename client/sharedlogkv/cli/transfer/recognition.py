@@ -2,6 +2,7 @@
 
 import os
 import re
+import tomllib
 from pathlib import Path, PurePath
 from typing import IO, Final
 
@@ -26,11 +27,13 @@ _ARCHIVE: Final = re.compile(rb"PK\x03\x04|\xfd7zXZ|BZh[1-9]1AY|\x28\xb5\x2f\xfd
 _FIRST_STATEMENT: Final = re.compile(r"(?:\s++|(?:#|//).*+)*+")
 _STARTS: Final = {
     "env": ASSIGNMENT,
-    "toml": re.compile(r"""\[\[?[\w .\-"']+\]|"[^"\n]*"[ \t]*="""),
+    "toml": re.compile(r"""\[\[?[\w .\-"']+\][^=]*=|"[^"\n]*"[ \t]*="""),
     "properties": re.compile(r"!(?!!)"),
     "yaml": re.compile(r"""---\s|%YAML|(?:[^\W\d][\w./-]*|[.$][\w.-]+|"[^"\n]*"|'[^'\n]*')[ \t]*:\s"""),
 }
-"""The first statement of a file whose name says nothing. `404: Not Found` is no YAML here."""
+"""The first statement of a file whose name says nothing."""
+_ERROR_MESSAGE: Final = re.compile(r"(error|fatal|usage|warning): +\w", re.IGNORECASE)
+"""The output of a failed program may be valid YAML, and `--prune` would replace all keys with it."""
 _ONE_KEY: Final = "to store the file as one key, run `slkv put KEY < FILE`, or import its folder"
 _UNKNOWN: Final = f"the format is not known; name it with --format, such as yaml, toml, properties or env; {_ONE_KEY}"
 
@@ -83,9 +86,17 @@ def recognise_file(file: IO[bytes], name: str) -> str:
     if not text.strip():
         raise BadSource(name, "it is empty")
     for format_name, pattern in _STARTS.items():
-        if pattern.match(start):
-            return format_name
+        if pattern.match(start) and not _ERROR_MESSAGE.match(start):
+            return "toml" if _is_toml_with_table(text) else format_name
     raise BadSource(name, _UNKNOWN)
+
+
+def _is_toml_with_table(text: str) -> bool:
+    """Return whether a text is certainly TOML. Before its first table, TOML looks like a `.env` file."""
+    try:
+        return bool(re.search(r"(?m)^[ \t]*\[", text) and tomllib.loads(text))
+    except (ValueError, RecursionError):
+        return False
 
 
 def recognise_folder(path: Path) -> str:

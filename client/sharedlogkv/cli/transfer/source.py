@@ -3,6 +3,7 @@
 import contextlib
 import os
 from collections.abc import Iterator
+from dataclasses import dataclass
 from typing import IO, Final
 
 from sharedlogkv.cli.backup.age_keys import read_age_keys
@@ -27,6 +28,7 @@ _PLACEHOLDERS: Final = frozenset({b".gitkeep", b".keep", b".gitignore", b".DS_St
 """Git holds no empty folder without such a file, and file managers add their own."""
 
 
+@dataclass(frozen=True)
 class Source:
     """The keys that an import is to write.
 
@@ -38,16 +40,13 @@ class Source:
         faults: the number of files that are left out for their wrong content.
     """
 
-    def __init__(
-        self, name: str, format_name: str, scope: Scope, keys: Spool, left_out: Spool, *, is_secret: bool, faults: int
-    ) -> None:
-        self.name = name
-        self.format = format_name
-        self.scope = scope
-        self.is_secret = is_secret
-        self.faults = faults
-        self._keys = keys
-        self._left_out = left_out
+    name: str
+    format: str
+    scope: Scope
+    _keys: Spool
+    _left_out: Spool
+    is_secret: bool
+    faults: int
 
     @property
     def count(self) -> int:

@@ -38,13 +38,13 @@ def read(file: IO[bytes], name: str, format_name: str, collector: Collector, arg
             documents = [toml_file.read(file, name)]
         else:
             documents = properties.read(file, name, collector)
-        _add(_choose(documents, objects, name, collector, arguments), collector, first_wins=bool(arguments.documents))
+        _add(_choose(documents, objects, name, collector, arguments), collector, overrides=bool(arguments.documents))
 
 
 def _choose(
     documents: list[Node], objects: list[Node] | None, name: str, collector: Collector, arguments: SourceArguments
 ) -> list[_Layer]:
-    """Return the keys of each chosen document, or object of Kubernetes. The one that wins comes first."""
+    """Return a layer for each chosen document or Kubernetes object, with the highest precedence first."""
     collector.is_secret = any(map(manifests.is_secret, objects or ()))
     if objects is not None and not _wants_fields(arguments):
         layers = [manifests.read_keys(each, collector) for each in objects]
@@ -52,8 +52,9 @@ def _choose(
             collector.remark(name, f"the keys of {len(objects):,} objects are joined; --documents 1 takes the first")
     else:
         layers = [flatten(each, keeps_objects=arguments.keep_objects) for each in documents]
-        if collector.is_secret:
-            collector.remark(name, "the Secret stays in base64, because of --format, --from-prefix or --keep-objects")
+        if collector.is_secret or (objects and not arguments.from_prefix):
+            result = "the Secret stays in base64" if collector.is_secret else "all fields of the ConfigMap become keys"
+            collector.remark(name, f"{result}, because of --format json, --from-prefix or --keep-objects")
         if len(documents) > 1 and not arguments.documents:
             raise BadSource(documents[1].origin, f"the second of {len(documents):,} documents begins here; {_CHOOSE}")
     if any(number > len(layers) for number in arguments.documents):
@@ -67,7 +68,8 @@ def _wants_fields(arguments: SourceArguments) -> bool:
     return arguments.format == "json" or arguments.keep_objects or field in manifests.FIELDS
 
 
-def _add(layers: list[_Layer], collector: Collector, *, first_wins: bool) -> None:
+def _add(layers: list[_Layer], collector: Collector, *, overrides: bool) -> None:
+    """Take each name from its first layer. Another value in a further layer is a fault, unless `overrides`."""
     earlier = dict[bytes, tuple[bytes, str]]()
     for layer in layers:
         own = {}
@@ -77,6 +79,6 @@ def _add(layers: list[_Layer], collector: Collector, *, first_wins: bool) -> Non
                     collector.remark(origin, "null is imported as the text 'null'")
                 if len(layers) > 1:  # a single document of JSON may be larger than the memory
                     own[name] = value, origin
-            elif not first_wins and earlier[name][0] != value:
+            elif not overrides and earlier[name][0] != value:
                 raise BadSource(origin, f"{quote(name)} has another value in {earlier[name][1]}; {_CHOOSE}")
         earlier |= own

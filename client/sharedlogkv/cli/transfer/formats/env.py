@@ -5,7 +5,7 @@ r"""A `.env` file. It has no standard, so this is what shells, Docker Compose an
 | `A=one two # note`, `export A = one two` | `one two`; a `#` begins a comment only after white space |
 | `A='...'` | all between the quotes, also on several lines |
 | `A='it\'s'`, `A='it'\''s'` | `it's`, as in the dotenv libraries and in a shell |
-| ``A=`...` `` | all between the backticks, as in Node.js |
+| ``A=`...` `` | all between the backticks, as in Node.js, unless another variable stands between them |
 | `A="..."` | all between the quotes, with the escapes `\n`, `\r`, `\t`, `\\`, and a backslash before a quote or `$` |
 
 Nothing is expanded, because the variables of the importing shell must not reach the store. A note says so where other
@@ -27,12 +27,17 @@ ASSIGNMENT: Final = re.compile(r"(?:[^\S\n]|\ufeff)*(?:export[^\S\n]+)?(?P<name>
 _LINE: Final = re.compile(r"[^\n]*(?:\n|\Z)")
 _BLANK: Final = re.compile(r"[\s\ufeff]*(?:#.*)?", re.DOTALL)
 _COMMENT: Final = re.compile(r"\s#")
+_SHELL_QUOTING: Final = r"""[^'\\]+|\\(?!'#[^\n]*')|'\\''|'"'"'""", r"""'(?:\\'|"'")(')"""
+_DOTENV_QUOTING: Final = r"[^'\\]+|\\.", r"\\([\\'])"
 _QUOTINGS: Final = {
-    "'": [(r"""[^']+|'\\''|'"'"'""", r"""'(?:\\'|"'")(')"""), (r"[^'\\]+|\\.", r"\\([\\'])")],
-    '"': [(r'[^"\\]+|\\.', "")],
-    "`": [("[^`]+", "")],
+    "'": [_SHELL_QUOTING, _DOTENV_QUOTING],
+    '"': [(r'[^"\\]+|\\.', "")],  # `_unescape` has the escapes
+    "`": [(r"[^`\n]+|\n(?!(?:export )?[A-Z_][A-Z0-9_]*=[^=\n`])", "")],  # a password may begin with a backtick
 }
-"""The readings of each quote: a part of its text, and an escape. The first reading that ends its line holds."""
+"""The ways to read each quote, as two patterns: a piece of the text, and an escape that stands for its group.
+
+The first way is taken that finds a closing quote with at most a comment after it.
+"""
 _PROPERTY: Final = re.compile(r"\s*(?!export\s)(?:[^=]*[a-z.][^=]*=|[^'\"]*(?:\\[:=#!u\\]|\s#\S))")
 """A line with a name, an escape or a `#` that is more usual in Java properties."""
 _ESCAPE: Final = re.compile(r"\\(.)", re.DOTALL)
@@ -91,7 +96,8 @@ def _read_quoted(window: TextWindow, mark: str, origin: str) -> str | None:
     """Return the text within the quotes, and skip their last line. Return None if the value has no quotes."""
     problem = None
     for part, escape in _QUOTINGS.get(mark, ()):
-        pattern = re.compile(rf"\s*{mark}((?:{part})*+)({mark}?)([^\n]*)", re.DOTALL)
+        # Each piece is atomic, because `*+` in Python 3.11.2 keeps the characters of a piece that fails.
+        pattern = re.compile(rf"\s*{mark}((?>{part})*+)({mark}?)([^\n]*)", re.DOTALL)
         whole, written, closing, rest = _peek(window, pattern).group(0, 1, 2, 3)
         if closing and _BLANK.fullmatch(rest):
             window.position += len(whole)

@@ -25,7 +25,10 @@ from sharedlogkv.cli.transfer.spool import Spool, open_spool
 
 _BASE64_MEMBER: Final = "$base64"
 _BASE64_NAME: Final = "$base64:"
-_MANIFEST: Final = re.compile(r'"apiVersion"\s*:\s*"v1"|"kind"\s*:\s*"(ConfigMap|Secret)"')
+_MANIFEST: Final = re.compile(
+    r'"kind":"(ConfigMap|Secret|List)|"apiVersion":"v1","(\w*data|items)":[{\[]', re.IGNORECASE
+)
+"""kubectl sorts the members, so `kind` may come after much data."""
 
 
 def read(file: IO[bytes], name: str, seen: Spool, *, keeps_objects: bool) -> Node:
@@ -46,7 +49,7 @@ def read(file: IO[bytes], name: str, seen: Spool, *, keeps_objects: bool) -> Nod
 
 def read_manifest(file: IO[bytes], name: str) -> Node | None:
     """Return the whole document in memory, if it begins like an object of Kubernetes. Raises `BadSource`."""
-    if not _MANIFEST.search(read_head(file)):
+    if not _MANIFEST.search("".join(read_head(file).split())):
         return None
     scanner = JsonScanner(file, name)
     with open_spool() as seen:

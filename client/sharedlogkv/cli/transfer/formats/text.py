@@ -49,7 +49,7 @@ def read_text(file: IO[bytes], name: str, *, encoding: str = "utf-8") -> str:
 
 
 def explain_bad_line(line: str) -> str | None:
-    """Return the cause of a line's fault, if it is one that files of any format have."""
+    """Return the cause if a line has a fault that is common to all formats, such as a conflict marker."""
     return next((cause for pattern, cause in _LINE_FAULTS.items() if re.search(pattern, line)), None)
 
 

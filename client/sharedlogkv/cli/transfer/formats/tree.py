@@ -21,7 +21,8 @@ class Bare(bytes):
 class Node(NamedTuple):
     """A value with its file and line.
 
-    An iterator is a mapping that is read from its file while it is used. Its name None stands for the mapping's own.
+    An iterator yields the members of a JSON object while the file is read. A member named None is the value of the
+    object itself, as in `{"$base64": "/w=="}`.
     """
 
     value: "bytes | list[Node] | dict[bytes, Node] | Iterator[tuple[bytes | None, Node]]"

@@ -39,9 +39,10 @@ def _translate(error: yaml.MarkedYAMLError, text: str, name: str) -> BadSource:
     assert error.problem_mark is not None
     lines, line = text.split("\n"), error.problem_mark.line
     start = (error.context_mark or error.problem_mark).line
-    for number, written in ((each, lines[each]) for each in (start, line, line - 1) if 0 <= each < len(lines)):
-        has_tab = number == line and written.lstrip(" ").startswith("\t")
-        if cause := "YAML allows no tabs for indentation; use spaces" if has_tab else explain_bad_line(written):
+    if line < len(lines) and re.fullmatch(r"\s*\t\s*", lines[line][: error.problem_mark.column + 1]):
+        return BadSource(f"{name}, line {line + 1}", "YAML allows no tabs for indentation; use spaces")
+    for number in (start, line, line - 1):  # the parser may notice a fault only on a later line
+        if 0 <= number < len(lines) and (cause := explain_bad_line(lines[number])):
             return BadSource(f"{name}, line {number + 1}", cause)
     context = f" {error.context} from line {start + 1}" if error.context else ""
     cause = f"not valid YAML: {error.problem}{context}; check the indentation and the quotes"
@@ -126,12 +127,10 @@ class _Composer:
                 raise BadSource(origin, "a name must be a text; if the file is a template with {{ }}, fill it in first")
             node = Node(self._read_node(next(self._events), depth).value, origin)
             if name == b"<<" and isinstance(event, yaml.ScalarEvent) and not event.style:
-                earlier, merged = merged, {}
                 for mapping, _ in reversed(node.value) if isinstance(node.value, list) else [node]:
                     if not isinstance(mapping, dict):
                         raise BadSource(origin, "the merge key `<<` takes a mapping, or a list of mappings")
                     merged |= mapping
-                merged = earlier | merged  # of two merge keys, the later wins, as in PyYAML
             elif own.setdefault(name, node) is not node:
                 raise build_repetition_error(name, origin, own[name].origin)
         return merged | own
