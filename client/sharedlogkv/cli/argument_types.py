@@ -92,8 +92,8 @@ def parse_duration(text: str) -> float:
 def parse_keep_for(text: str) -> KeepFor:
     """Return a retention. An ambiguous one is no error, because the backup must still be taken."""
     lower = text.strip().lower()
-    if re.fullmatch("[1-9][0-9]{2,8}m?", lower) and int(lower.rstrip("m")) > 600 and parse_seconds(lower) % 3600 == 0:
-        return KeepFor(parse_seconds(lower))  # whole hours such as 86400 or 1440m; nobody means days or months
+    if re.fullmatch("[1-9][0-9]{2,8}m?", text) and int(lower.rstrip("m")) > 600 and parse_seconds(lower) % 3600 == 0:
+        return KeepFor(parse_seconds(lower))  # whole hours such as 86400 or 1440m are too large for days or months
     if match := _AMBIGUOUS_DURATION.fullmatch(lower):
         number, problem = match[1], "may mean months" if match[2] else "has no unit"
         examples = f"{number}min or {number}mo" if match[2] else f"{number}d or {number}s"

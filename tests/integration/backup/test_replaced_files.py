@@ -25,13 +25,13 @@ def test_a_nightly_job_goes_on_and_keeps_the_fullest_and_the_latest_loss(start_s
     def count_keys(suffix):
         return slkv(url, "backup", "--verify", file + suffix, "-ojson").json()["keys"]
 
-    for keys, copy in [(2, None), (0, 1), (0, None), (30, None), (1, 2), (1, None), (0, 1)]:
+    for keys, copy in [(2, None), (0, 1), (0, None), (30, None), (1, 1), (1, None), (0, 2)]:
         slkv(url, "del", "--prefix", "key/")
         if keys:
             fill(url, keys)
         warnings = slkv(url, "backup", file, "-ojson").json()["warnings"]
         assert [f"kept as {file}.replaced-{copy}" in each for each in warnings] == [True] * bool(copy)
-    assert [*map(count_keys, ["", ".replaced-1", ".replaced-2"])] == [0, 1, 30]
+    assert [*map(count_keys, ["", ".replaced-1", ".replaced-2"])] == [0, 30, 1]
     assert len(slkv(url, "backups", folder, "-ojson").json()["backups"]) == 1
 
 
@@ -45,6 +45,21 @@ def test_the_backup_of_another_store_is_kept_unless_replace_is_given(start_store
     assert read_tree(tmp_path)["a.replaced-1"] == old
 
 
+def test_no_copy_displaces_the_only_backup_of_a_store_and_none_piles_up(start_store, slkv, tmp_path):
+    urls, path = [start_store().url for _ in range(4)], tmp_path / "a"
+    stores = {slkv(url, "backup", path, "-ojson").json()["store"] for url in urls * 2}
+    path.write_text("pending")
+    assert "kept as" in slkv(urls[0], "backup", path).notes
+    copies = [slkv(urls[0], "backup", "--verify", f"{path}.replaced-{number}", "-ojson") for number in range(1, 5)]
+    assert ({each.json()["store"] for each in copies}, len(read_tree(tmp_path))) == (stores, 6)
+
+
+def test_a_copy_lies_beside_the_target_of_a_link_and_spares_an_unreadable_copy(start_store, slkv, tmp_path):
+    write_tree(tmp_path, {"link": "real/a", "real/a": b"old", "real/a.replaced-1": "nowhere"})
+    assert slkv(start_store().url, "backup", tmp_path / "link").status == 0
+    assert read_tree(tmp_path).items() >= {"real/a.replaced-1": "nowhere", "real/a.replaced-2": b"old"}.items()
+
+
 def test_other_files_are_kept_and_their_copies_do_not_pile_up(start_store, slkv, tmp_path):
     url = start_store().url
     for night in (b"1", b"2", b"3"):
@@ -53,9 +68,11 @@ def test_other_files_are_kept_and_their_copies_do_not_pile_up(start_store, slkv,
     assert [path.read_bytes() for path in sorted(tmp_path.glob("*.*"))] == [b"1", b"3"] * 2
 
 
-def test_a_copy_that_is_impossible_gets_a_warning(start_store, slkv, tmp_path):
+def test_a_copy_that_is_impossible_gets_a_warning_but_loses_no_backup(start_store, slkv, tmp_path):
     (path := tmp_path / ("n" * 255)).write_text("pending")
     assert "no copy is kept" in slkv(start_store().url, "backup", path, "-ojson").json()["warnings"][0]
+    before, result = read_tree(tmp_path), slkv(start_store().url, "backup", path)
+    assert (result.status, "--replace" in result.notes, read_tree(tmp_path)) == (1, True, before)
 
 
 def test_an_interrupted_backup_changes_no_file(start_store, slkv, tmp_path, monkeypatch):

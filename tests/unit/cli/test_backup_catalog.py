@@ -174,7 +174,7 @@ def test_a_retention_has_a_unit(text, seconds):
     assert parse_keep_for(text) == (seconds, "")
 
 
-@pytest.mark.parametrize("text", ["30", "9999", "120m", " 0", "1.5", "1e3", "7m", "7M", "7 m", "6ms"])
+@pytest.mark.parametrize("text", ["30", "9999", "120m", "1200M", " 0", "1.5", "1e3", "7m", "7M", "7 m", "6ms"])
 def test_a_bare_number_and_a_lone_m_are_ambiguous(text):
     assert "write" in parse_keep_for(text).ambiguity
 
@@ -217,3 +217,15 @@ def test_a_replica_that_names_no_store_deletes_only_the_nameless_backups_of_its_
 @pytest.mark.parametrize(("revision", "keys", "likely"), [(6, 1, "b"), (5, 1, "b"), (4, 1, None), (6, 0, None)])
 def test_the_latest_of_several_stores_is_likely_unless_it_is_behind_or_empty(revision, keys, likely):
     assert refusal([backup("a", 5), backup("b", revision, on=1, keys=keys)]).likely_store == likely
+
+
+def test_a_store_with_another_name_is_likely_only_if_it_descends_from_the_others():
+    shop = backup("a", 5, name="shop")
+    assert refusal([shop, backup("b", 9, on=1, name="staging")]).likely_store is None
+    assert refusal([shop, backup("b", RESTORED, on=1, name="shop-2", origin=shop)]).likely_store == "b"
+
+
+def test_a_drill_that_runs_beside_its_original_is_not_likely():
+    originals = [backup("a", 5), backup("a", 6, on=2)]
+    drills = [backup("b", RESTORED, on=on, origin=originals[0]) for on in (1, 3)]
+    assert refusal(originals + drills).likely_store is None

@@ -83,6 +83,13 @@ def test_an_ignored_file_gets_a_warning_or_is_skipped_unless_its_folder_is_the_s
     assert judge(tmp_path, b"in/.env", "--skip-ignored") == (False, True, 0)
 
 
+@pytest.mark.parametrize(("words", "hides"), [([], True), (["--skip-ignored"], False), (["--from-prefix=sub"], False)])
+def test_the_values_are_hidden_if_an_ignored_file_is_among_them(git, tmp_path, words, hides):
+    write_tree(tmp_path, {"in/.env": b"private"})
+    with open_source(parse_source(tmp_path / "in", *words), b"") as source:
+        assert source.is_secret == hides
+
+
 def test_without_git_a_warning_says_what_is_not_known(git, tmp_path, monkeypatch, capfd):
     monkeypatch.setenv("PATH", str(tmp_path))
     assert judge(tmp_path / "in", b"a") == (True, False, 0)

@@ -6,10 +6,12 @@ restored from that store's newest backup or a later state, or has taken it over.
 1. the only store that no other one continues, or else
 2. the only such store with the name of the restore's target.
 
-Otherwise see `SeveralStores`. A backup with `--consistency eventual` is a store's newest one only if it has a
-higher revision than the others, and is complete.
+Otherwise it warns and takes the store that seems to have replaced the others. Without such a store, the user must
+choose. A backup with `--consistency eventual` is a store's newest one only if it has a higher revision than the others,
+and is complete.
 """
 
+import itertools
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -86,19 +88,12 @@ class Backup:
 
 
 class SeveralStores(CommandFailed):
-    """The backups of several stores fit.
+    """The backups of several stores fit. `likely_store` seems to have replaced the others; None if no store does."""
 
-    Attributes:
-        likely_store: the store of the latest backup, if that has keys and the highest revision; otherwise None.
-            Version 0.2 restored that backup, and wrote none with a lower revision into a folder.
-    """
-
-    def __init__(self, choices: Sequence[Header]) -> None:
+    def __init__(self, choices: Sequence[Header], likely_store: str | None) -> None:
         problem = "the folder has backups of several stores; choose one with --store, or name a file"
         super().__init__(f"{problem}: {_describe(choices)}", ExitStatus.CONDITION_FAILED)
-        last = max(choices, key=lambda each: (each.time, each.store_time, each.revision))
-        is_likely = last.is_complete and last.expected_keys and all(each.revision <= last.revision for each in choices)
-        self.likely_store = (last.store or UNKNOWN_STORE) if is_likely else None
+        self.likely_store = likely_store
 
 
 def find_store_id(backups: Iterable[Backup], store_id: str, revision: int | None) -> str:
@@ -148,7 +143,7 @@ def choose_backup(
     latest = [each for each in named if not any(_continues(other, each) for other in named)] or named
     choices = _prefer_target(latest, target_name, newest)
     if len(choices) > 1:
-        raise SeveralStores(choices)
+        raise SeveralStores(choices, _guess_successor(choices, newest, backups))
     lineage = _trace(groups, choices[0].store)
     found = next((each for each in reversed(lineage) if before is None or each.is_before(before)), None)
     if found is None:
@@ -196,6 +191,19 @@ def _prefer_target(choices: Sequence[Header], target_name: str, newest: Sequence
     local = [each for each in namesakes if each.store_name == target_name]
     has_moved = any(each.store in _list_ancestors(other, newest) for each in local for other in namesakes)
     return (namesakes if has_moved else local) or namesakes or choices
+
+
+def _guess_successor(choices: Sequence[Header], newest: Sequence[Header], backups: Sequence[Backup]) -> str | None:
+    """Return the store of the latest backup, as version 0.2 did; None if the folder speaks against that store."""
+    last = max(choices, key=lambda each: (each.time, each.store_time, each.revision))
+    ancestors = {NO_STORE, *_list_ancestors(last, newest)}
+    if any(each.store_name != last.store_name and each.store not in ancestors for each in choices):
+        return None
+    # Version 0.2 wrote no falling revision. It shows that a store has lost its data, or runs beside its copy.
+    for choice, other in itertools.product(choices, (each.header for each in backups)):
+        if other.revision > choice.revision and (other.time, other.store_time) <= (choice.time, choice.store_time):
+            return None
+    return (last.store or UNKNOWN_STORE) if last.is_complete and last.expected_keys else None
 
 
 def _list_ancestors(header: Header, newest: Sequence[Header]) -> set[str]:

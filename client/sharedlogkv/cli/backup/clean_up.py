@@ -1,7 +1,4 @@
-"""Applies the retention once a new backup is complete, and warns about problems in the folder.
-
-Nothing here fails the command. The backup is good, and a Job that failed would only take further ones.
-"""
+"""Applies the retention once a new backup is complete, and warns about problems in the folder."""
 
 import contextlib
 from dataclasses import replace
@@ -11,7 +8,7 @@ from sharedlogkv.cli.backup.folder import Folder
 from sharedlogkv.cli.backup.header import NO_STORE
 from sharedlogkv.cli.backup.retention import select_expired
 from sharedlogkv.cli.backup.summary import Summary
-from sharedlogkv.cli.errors import CommandFailed
+from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.options.backups import BackupArguments
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import format_count
@@ -28,16 +25,17 @@ def clean_up(folder: Folder | None, summary: Summary, arguments: BackupArguments
     """
     has_retention = arguments.keep_count is not None or arguments.keep_for is not None
     if folder is None:
-        return replace(summary, warnings=["deleted nothing: the folder may not be listed"] if has_retention else [])
+        warnings, status = ["deleted nothing: the folder may not be listed"], ExitStatus.ACCESS_DENIED
+        return replace(summary, warnings=warnings, retention_status=status) if has_retention else summary
     new = Backup(summary.location.removeprefix(folder.location.text), summary.header)
-    warnings, deleted = _check_folder(folder, new), list[Backup]()
+    warnings, deleted, status = _check_folder(folder, new), list[Backup](), ExitStatus.OK
     if has_retention and (doubt := _find_doubt(folder, summary, arguments, problem)):
         warnings.insert(0, f"deleted nothing: {doubt}")
     elif has_retention:
-        deleted, notes = _delete_expired(folder, new, arguments)
+        deleted, notes, status = _delete_expired(folder, new, arguments)
         warnings += notes
     warnings += _check_encryption(folder, new, deleted)
-    return replace(summary, deleted=len(deleted), warnings=warnings)
+    return replace(summary, deleted=len(deleted), warnings=warnings, retention_status=status)
 
 
 def _check_encryption(folder: Folder, new: Backup, deleted: list[Backup]) -> list[str]:
@@ -83,8 +81,10 @@ def _find_doubt(folder: Folder, summary: Summary, arguments: BackupArguments, pr
     return ""
 
 
-def _delete_expired(folder: Folder, new: Backup, arguments: BackupArguments) -> tuple[list[Backup], list[str]]:
-    """Return the deleted backups, and the warnings."""
+def _delete_expired(
+    folder: Folder, new: Backup, arguments: BackupArguments
+) -> tuple[list[Backup], list[str], ExitStatus]:
+    """Return the deleted backups, the warnings, and the status of the first deletion that has failed."""
     storage, keep_seconds = folder.location.storage, arguments.keep_for and arguments.keep_for.seconds
     if keep_seconds is not None:
         with contextlib.suppress(CommandFailed, StopIteration):  # then the other two clocks decide
@@ -102,4 +102,4 @@ def _delete_expired(folder: Folder, new: Backup, arguments: BackupArguments) -> 
             streams.note(f"deleted the expired backup {backup.name}")
     if refusals:
         warnings.append(f"kept {format_count(len(refusals), 'expired backup')}: {refusals[0]}")
-    return deleted, warnings
+    return deleted, warnings, refusals[0].status if refusals else ExitStatus.OK

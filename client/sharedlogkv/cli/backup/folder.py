@@ -9,7 +9,7 @@ from sharedlogkv.cli.backup.catalog import Backup, NameParts, choose_backup, gro
 from sharedlogkv.cli.backup.file_format import HEAD_BYTES, ForeignFile, NotABackup, parse_head
 from sharedlogkv.cli.backup.header import NO_STORE, Header
 from sharedlogkv.cli.backup.locations import Location
-from sharedlogkv.cli.backup.replaced_files import COPY_SUFFIXES
+from sharedlogkv.cli.backup.replaced_files import COPY_NAME
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.points import Point
 from sharedlogkv.cli.terminal import streams
@@ -111,7 +111,7 @@ def read_folder_if_allowed(location: Location) -> Folder | None:
 
 def _may_be_backup(name: str) -> bool:
     """Return False for unfinished backups, which are hidden, for replaced files, and for those of other programs."""
-    is_aside = name.startswith(".") or name.endswith(COPY_SUFFIXES)
+    is_aside = name.startswith(".") or COPY_NAME.fullmatch(name)
     return not is_aside and (".slkv" in name or name.endswith((".gz", ".age")))
 
 

@@ -1,11 +1,14 @@
 """Decides what becomes of the file that `slkv backup FILE` replaces.
 
-A file that may have more than the new backup is kept as `FILE.replaced-1` or `-2`. If both exist, the one with fewer
-keys gives way. So a nightly job goes on and fills no disk, and both the fullest and the latest such file stay.
+A file that may have more than the new backup is kept as `FILE.replaced-N`. Such a copy of a backup gives way only to a
+later backup of the same store with at least as many keys. Of the files that are no backups, two copies stay at most.
 """
 
 import contextlib
 import errno
+import itertools
+import os
+import re
 from typing import Final, NamedTuple
 
 from sharedlogkv.cli.backup.file_format import HEAD_BYTES, parse_head
@@ -17,7 +20,7 @@ from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import format_count
 from sharedlogkv.inputs.typed import parse_path
 
-COPY_SUFFIXES: Final = (".replaced-1", ".replaced-2")
+COPY_NAME: Final = re.compile(r".*\.replaced-[0-9]+")
 
 
 class Replaced(NamedTuple):
@@ -43,25 +46,44 @@ def judge_replaced(target: Location, new: Header, *, replaces: bool, is_doubtful
     if problem := _find_obstacle(old.header, new):
         advice = "name another file, or add --replace"
         raise CommandFailed(f"{target.text} {problem}; {advice}", ExitStatus.CONDITION_FAILED)
-    return Replaced(
-        old.header, "may have had keys that are missing now" if is_doubtful else _find_loss(old.header, new)
-    )
+    reason = "may have had keys that are missing now" if is_doubtful else _find_loss(old.header, new)
+    return Replaced(old.header, reason)
 
 
 def keep_copy(file: Location, reason: str) -> str:
-    """Copy a file that is about to be replaced, and return a warning. Where no copy is allowed, the warning says so."""
+    """Copy a file that is about to be replaced, and return a warning.
+
+    If no copy is allowed, raises `CommandFailed` for a local backup. For other files the warning says so, because
+    version 0.2 replaced them too, such as the only object that a policy of S3 allows.
+    """
+    if file.is_local and (path := parse_path(file.text)).is_symlink():  # the link's folder may not be writable
+        file = Location(file.storage, os.path.realpath(path))
+    header = _read_file(file).header
     try:
-        copies = {file.text + each: _read_file(Location(file.storage, file.text + each)) for each in COPY_SUFFIXES}
-        free = [name for name, found in copies.items() if not any(found)]
-        keys = {name: found.header.expected_keys if found.header else 0 for name, found in copies.items()}
-        copy = free[0] if free else min(reversed(keys), key=keys.__getitem__)
+        names = (f"{file.text}.replaced-{number}" for number in itertools.count(1))
+        copy = next(name for name in names if _may_overwrite(Location(file.storage, name), header))
         file.storage.copy(file.text, copy)
     except CommandFailed as error:
         is_impossible = getattr(error.__cause__, "errno", 0) in (errno.EROFS, errno.ENAMETOOLONG)
         if error.status is not ExitStatus.ACCESS_DENIED and not is_impossible:
             raise
+        if header is not None and file.is_local:
+            problem = f"nothing was written, because {file.text} {reason}, and no copy can be kept ({error})"
+            raise CommandFailed(f"{problem}; name another file, or add --replace", error.status) from error
         return f"the replaced {file.text} {reason}, and no copy is kept: {error}"
-    return f"the replaced {file.text} {reason}; it is kept as {copy}{'' if free else ', instead of an earlier copy'}"
+    return f"the replaced {file.text} {reason}; it is kept as {copy}"
+
+
+def _may_overwrite(copy: Location, new: Header | None) -> bool:
+    """Return whether the name of a copy is free for the backup `new`. None stands for a file that is no backup."""
+    if copy.is_local and not os.access(path := parse_path(copy.text), os.R_OK):
+        return not os.path.lexists(path)
+    old, reason = _read_file(copy)
+    if old is None:
+        return not reason or (new is None and not copy.text.endswith("-1"))
+    if new is None or new.store == NO_STORE or new.expected_keys < old.expected_keys:
+        return False
+    return not (_find_obstacle(old, new) or _find_loss(old, new))
 
 
 def _read_file(file: Location) -> Replaced:
@@ -87,7 +109,7 @@ def _find_obstacle(old: Header, new: Header) -> str:
 def _find_loss(old: Header, new: Header) -> str:
     if old.expected_keys > 10 * new.expected_keys:
         return f"had {format_count(old.expected_keys, 'key')}, and the new backup has {new.expected_keys:,}"
-    if old.store not in (NO_STORE, new.store):
+    if old.store != new.store:
         return f"was a backup of {old.describe_store()}, and this is {new.describe_store()}"
     if old.revision > new.revision:
         return f"had revision {old.revision}, and the new backup has {new.revision}"

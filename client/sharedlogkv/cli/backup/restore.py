@@ -66,7 +66,7 @@ def _choose(folder: Folder, arguments: LocationArguments, target_name: str = "")
     except SeveralStores as error:
         if error.likely_store is None or arguments.of_store is not None or arguments.before is not None:
             raise
-        return folder.choose(store=error.likely_store, before=None), [f"took the newest backup, but {error}"]
+        return folder.choose(store=error.likely_store, before=None), [f"took the latest backup, but {error}"]
 
 
 def _show(summary: Summary, verb: str, arguments: LocationArguments, warnings: list[str]) -> None:

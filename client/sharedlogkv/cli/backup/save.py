@@ -35,6 +35,8 @@ from sharedlogkv.client.model import PAGE_ITEMS, Json
 from sharedlogkv.client.past.states import State
 
 _NAME_CHARACTERS: Final = 300  # so that the first line stays within its limit
+_JOB_RESULT_FILE: Final = "/dev/termination-log"
+"""The operator shows the warnings of this result. A failure of its Job would only take further backups."""
 
 
 async def save_backup(store: Store, arguments: BackupArguments) -> None:
@@ -68,9 +70,7 @@ async def save_backup(store: Store, arguments: BackupArguments) -> None:
             )
         header = replace(header, revision=content.revision, expected_keys=content.keys)
         summary = await _write(target, header, content, accounts, keys, replaces=arguments.replace)
-    if target.is_folder:
-        summary = clean_up(folder, summary, arguments, problem=present.document.get("problem", ""))
-    summary.show("saved", arguments, is_output_taken=target.is_standard_output)
+    _finish(target, folder, summary, arguments, problem=present.document.get("problem", ""))
 
 
 async def save_best_replica(connections: Sequence[Connect], arguments: BackupArguments) -> None:
@@ -79,9 +79,17 @@ async def save_best_replica(connections: Sequence[Connect], arguments: BackupArg
     folder = read_folder_if_allowed(target) if target.is_folder else None
     async with open_best_replica(connections, timeout_seconds=arguments.timeout_seconds) as source:
         summary = await save_replica(source, target, folder=folder, replaces=arguments.replace, keys=keys)
+    _finish(target, folder, summary, arguments, problem="")
+
+
+def _finish(
+    target: Location, folder: Folder | None, summary: Summary, arguments: BackupArguments, *, problem: str
+) -> None:
     if target.is_folder:
-        summary = clean_up(folder, summary, arguments, problem="")
+        summary = clean_up(folder, summary, arguments, problem=problem)
     summary.show("saved", arguments, is_output_taken=target.is_standard_output)
+    if summary.retention_status is not ExitStatus.OK and arguments.result_file != _JOB_RESULT_FILE:
+        raise CommandFailed("the backup is complete, but expired backups can't be deleted", summary.retention_status)
 
 
 async def save_replica(

@@ -33,6 +33,7 @@ class Summary:
         size_bytes: the size of the file.
         deleted: the number of expired backups that were deleted after it.
         warnings: all that the user should know about the folder, or about the restored users.
+        retention_status: not OK if the storage has refused a step of the retention.
     """
 
     location: str
@@ -41,6 +42,7 @@ class Summary:
     size_bytes: int
     deleted: int = 0
     warnings: Sequence[str] = ()
+    retention_status: ExitStatus = ExitStatus.OK
 
     def show(self, verb: str, arguments: LocationArguments, *, is_output_taken: bool = False) -> None:
         """Print the summary, and write it to `--result-file`. If the backup takes the output, it becomes a note."""

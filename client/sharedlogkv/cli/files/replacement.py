@@ -30,6 +30,7 @@ _NAME_CHARACTERS: Final = 59
 """With these first characters of the target's name, the temporary name has at most 255 bytes."""
 _ACCESS_ATTRIBUTES: Final = ("system.", "security.selinux")
 _FIXED_NAME: Final = (errno.EACCES, errno.EPERM, errno.EROFS, errno.EBUSY, errno.EXDEV)
+"""After these errors, no other file can take the name, but the file itself may be writable."""
 _MEMORY_BYTES: Final = 16 << 20
 
 
@@ -130,9 +131,8 @@ def _overwrite(content: IO[bytes], name: Path, parent: int | None) -> None:
             buffered.truncate()
         os.fsync(file)
 
-    with os.fdopen(
-        os.open(name, os.O_WRONLY | os.O_NOFOLLOW | os.O_NONBLOCK, dir_fd=parent), "wb", buffering=0
-    ) as file:
+    descriptor = os.open(name, os.O_WRONLY | os.O_NOFOLLOW | os.O_NONBLOCK, dir_fd=parent)
+    with os.fdopen(descriptor, "wb", buffering=0) as file:
         with contextlib.suppress(OSError):
             fcntl.lockf(file, fcntl.LOCK_EX)  # `flock` would wait forever under `flock FILE slkv ...`
         old_bytes = file.seek(0, os.SEEK_END)

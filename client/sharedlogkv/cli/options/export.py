@@ -32,7 +32,7 @@ def _add_export(command: Parser) -> None:
     scopes.add_prefix(command, summary="the keys below it; `app` means `app/` (default: all keys)")
     add("--format", **types.one_of(*EXPORT_FORMATS), help="default: by the target's name, and json for `-`")
     add("--at", **scopes.POINT, help=f"export a past state: {scopes.POINT_FORMS}")
-    add("--prune", action="store_true", help="delete the folder's other files, except for .git")
+    add("--prune", action="store_true", help="delete the folder's other files, except for .git and backups")
     add = command.add_mutually_exclusive_group().add_argument
     add("-y", "--yes", action="store_true", help="replace and delete files without asking")
     add("--dry-run", action="store_true", help="only show which files would be replaced or deleted")

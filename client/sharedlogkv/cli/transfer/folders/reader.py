@@ -95,7 +95,9 @@ class _Walk:
             if has_conflict_markers(content):
                 self._collector.remark(origin, "warning: the value has the markers of a merge conflict")
             if real in self._checkout.ignored:
-                self._collector.remark(origin, "warning: git ignores this file; --skip-ignored leaves it out")
+                self._collector.is_secret = True
+                warning = "warning: git ignores this file, so the plan shows no values; --skip-ignored leaves it out"
+                self._collector.remark(origin, warning)
 
     def _read_name(self, folder: bytes, entry: os.DirEntry[bytes]) -> bytes:
         if (name_file := names.find_name_file(entry.name)) is None:
