@@ -143,6 +143,11 @@ class SharedLog(ABC):
         return True
 
     @property
+    def echo_warning(self) -> str:
+        """The risk of a broker that only repeats settings, as a test of the fence has found; otherwise empty."""
+        return ""
+
+    @property
     def broker_zone(self) -> str:
         """The zone of the broker that takes the appends, as of the last `identify`; empty if it is unknown."""
         return ""

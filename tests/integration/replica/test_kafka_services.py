@@ -23,7 +23,7 @@ from tools.project import REPOSITORY
 
 MODES = ("Leader", "Leaderless", "ReadOnly")
 READ_ONLY = ("ReadOnly",)
-WORKS, REFUSES = "will work", "will not work"
+WORKS, UNSAFE, REFUSES = "will work", "can lose writes", "will not work"
 DECLARATION = "--kafka-declared-config=min.insync.replicas=2,unclean.leader.election.enable=false"
 IMPATIENT = {"podTemplate": {"env": [{"name": "SLKV_REPLICA_WRITE_TIMEOUT_SECONDS", "value": "0.1"}]}}
 """Shortens the wait of a put for a leader that never comes."""
@@ -35,17 +35,17 @@ class Case:
 
     Attributes:
         service: the service.
-        modes: the write modes that work.
+        modes: the write modes that work safely.
         cause: the words with which `check-kafka` and a store refuse the other modes.
         options: further options of `check-kafka`.
-        warning: the words with which `check-kafka` names a risk of the modes that work.
+        unsafe: the other modes in which a store writes, with `cause` as a warning.
     """
 
     service: Service
     modes: tuple[str, ...] = MODES
     cause: str = ""
     options: tuple[str, ...] = ()
-    warning: str = ""
+    unsafe: tuple[str, ...] = ()
 
 
 SERVICES = (
@@ -60,10 +60,10 @@ SERVICES = (
     Case(services.AIVEN),
     Case(services.AUTOMQ),
     Case(services.OLD_REDPANDA, (), "no topic id"),
-    Case(services.REDPANDA, MODES[1:], "does not fence producers", (DECLARATION,)),
+    Case(services.REDPANDA, READ_ONLY, "does not fence producers", (DECLARATION,), unsafe=("Leaderless",)),
     Case(services.WARPSTREAM),
     Case(services.BUFSTREAM),
-    Case(services.TANSU, warning="keeps the writer's timestamps"),
+    Case(services.TANSU, READ_ONLY, "keeps the writer's timestamps", unsafe=("Leader", "Leaderless")),
 )
 
 HIDING = replace(
@@ -84,7 +84,7 @@ def check_kafka(servers: str, *options: str) -> str:
 
 
 def parse_verdicts(output: str) -> dict[str, str]:
-    return dict(re.findall(rf"^writeMode (\w+) ({WORKS}|{REFUSES}|.*)", output, re.MULTILINE))
+    return dict(re.findall(rf"^writeMode (\w+) ({WORKS}|{REFUSES}|{UNSAFE}|.*)", output, re.MULTILINE))
 
 
 def parse_spec(output: str) -> Manifest | None:
@@ -99,24 +99,28 @@ async def put_and_get(store: RunningStore, mode: str) -> tuple[int, str]:
     return await store.request("GET", "key")
 
 
-async def try_store(spec: Manifest, cause: str, folder: Path) -> str:
+async def try_store(spec: Manifest, case: Case, folder: Path) -> str:
     """Run a store until it is ready and serves a key, or until `Ready` and the failure of a request name the cause."""
+    cause = case.cause
     async with run_store(spec, folder) as store:
         while True:
             ready, mode = await store.reconcile(), spec["writeMode"]
             if ready.status is ConditionStatus.TRUE and await put_and_get(store, mode) == (200, "value"):
-                return WORKS
+                if store.topic_ready.reason == "WritesUnfenced" and cause in store.topic_ready.message:
+                    return UNSAFE
+                if mode not in case.unsafe:  # otherwise a later pass brings the warning
+                    return WORKS
             has_refused = ready.status is ConditionStatus.FALSE and cause and cause in ready.message
             if has_refused and (not store.has_replica or cause in (await put_and_get(store, mode))[1]):
                 return REFUSES
 
 
-async def try_stores(spec: Manifest, topics: dict[str, str], cause: str, folder: Path) -> dict[str, str]:
+async def try_stores(spec: Manifest, topics: dict[str, str], case: Case, folder: Path) -> dict[str, str]:
     """Return what a store does in each write mode."""
     specs = {mode: spec | {"writeMode": mode, "topic": spec["topic"] | {"name": topics[mode]}} for mode in MODES}
-    specs["Leader"] |= IMPATIENT if cause else {}
+    specs["Leader"] |= {} if "Leader" in (*case.modes, *case.unsafe) else IMPATIENT
     async with asyncio.TaskGroup() as tasks:
-        trials = {mode: tasks.create_task(try_store(specs[mode], cause, folder / mode)) for mode in MODES}
+        trials = {mode: tasks.create_task(try_store(specs[mode], case, folder / mode)) for mode in MODES}
     return {mode: trial.result() for mode, trial in trials.items()}
 
 
@@ -126,14 +130,13 @@ def test_a_store_does_what_the_check_has_said(
 ) -> None:
     if case.service.ignored:  # The operator would wait in vain until the service reports such a setting.
         monkeypatch.setattr(topic_creation, "SPREAD_SECONDS", 0.0)
-    expected = {mode: WORKS if mode in case.modes else REFUSES for mode in MODES}
+    expected = {mode: WORKS if mode in case.modes else REFUSES for mode in MODES} | dict.fromkeys(case.unsafe, UNSAFE)
     topics = {mode: f"demo.{uuid.uuid4().hex[:12]}" for mode in MODES}
     with play(case.service, kafka_cluster.bootstrap_servers) as servers:
         output = check_kafka(servers, *case.options)
         print(output)
         assert parse_verdicts(output) == expected
         assert case.cause in output
-        assert case.warning in output
         spec = parse_spec(output)
         assert (spec and spec.get("writeMode", "Leader")) == next(iter(case.modes), None)
 
@@ -143,15 +146,15 @@ def test_a_store_does_what_the_check_has_said(
         )
         kafka_cluster.produce(topics["ReadOnly"], [Entry(b"key", b"value")])
         spec = spec or {"kafka": {"bootstrapServers": servers}, "topic": {}}
-        assert asyncio.run(try_stores(spec, topics, case.cause, tmp_path)) == expected
+        assert asyncio.run(try_stores(spec, topics, case, tmp_path)) == expected
     for topic in topics.values():
         kafka_cluster.delete_topic(topic)
 
 
 def test_the_manual_has_the_write_modes_of_each_service() -> None:
     page = (REPOSITORY / "docs/kafka.md").read_text()
-    cells = re.findall(r"^\| (.+?) \| (all|none|`ReadOnly`|no `Leader`)[,\w ]*\|", page, re.MULTILINE)
+    cells = re.findall(r"^\| (.+?) \| (all|none|`ReadOnly`)[,\w ]*\|", page, re.MULTILINE)
     rows = {name: modes for names, modes in cells for name in names.split(", ")}
-    words = {MODES: "all", MODES[1:]: "no `Leader`", READ_ONLY: "`ReadOnly`", (): "none"}
+    words = {MODES: "all", READ_ONLY: "`ReadOnly`", (): "none"}
     expected = {case.service.name: words[case.modes] for case in SERVICES}
     assert {name: rows.get(name) for name in expected} == expected

@@ -52,6 +52,11 @@ class RunningStore:
         """True once the operator has made the Deployment."""
         return self._app is not None
 
+    @property
+    def topic_ready(self) -> Condition:
+        """The condition `TopicReady` after the last pass."""
+        return self._world.condition("TopicReady")
+
     async def reconcile(self) -> Condition:
         """Do the kubelet's work, run a pass, and return the condition `Ready`.
 

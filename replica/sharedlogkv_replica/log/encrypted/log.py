@@ -273,6 +273,11 @@ class EncryptedLog(SharedLog):
         return self._inner.shows_only_durable_records
 
     @property
+    def echo_warning(self) -> str:
+        """See `SharedLog`."""
+        return self._inner.echo_warning
+
+    @property
     def broker_zone(self) -> str:
         """See `SharedLog`."""
         return self._inner.broker_zone

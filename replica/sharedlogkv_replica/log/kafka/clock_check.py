@@ -5,7 +5,8 @@ Of the needed settings, only this one can be tested at once. If the records keep
 | `LogAppendTime` is | result |
 |---|---|
 | declared | No writes, because the declaration is wrong. |
-| reported, as by kfake or Tansu | A warning. The fence holds unless a writer's clock is far behind. |
+| reported by a broker that reports no defaults | `WritesUnfenced`. It only repeats what it was sent, as Tansu does. |
+| reported by another broker, such as kfake | A warning. The fence holds unless a writer's clock is far behind. |
 
 The answer to a batch has the broker's time, or -1 (the Kafka protocol guide, "Produce API"). So the test costs nothing
 on Apache Kafka. After -1, the record is read back, because a broker might stamp it without telling.
@@ -25,7 +26,7 @@ from sharedlogkv_replica.log.kafka.topic_settings import promises_clock
 logger = logging.getLogger(__name__)
 
 _USUAL_DEFAULTS: Final = frozenset({"compression.type", "retention.bytes", "retention.ms"})
-"""Settings that a store does not send. A broker that reports none only repeats what it was sent."""
+"""Settings that a store does not send."""
 
 _FINDING: Final = f"keeps the writer's timestamps, although {TIMESTAMP_TYPE} is {{}} as LogAppendTime"
 
@@ -39,6 +40,7 @@ class ClockCheck:
 
     Attributes:
         warning: the finding of a test that has passed with a risk; otherwise empty.
+        is_echo: True if the broker of that test seems to apply no setting at all.
     """
 
     def __init__(
@@ -49,6 +51,7 @@ class ClockCheck:
         self._doubtful: Position | None = None
         self._has_passed = False  # a record was read back; later claims need not wait for that
         self.warning = ""
+        self.is_echo = False
 
     def note_batch(self, offset: int, append_time_ms: int) -> None:
         """Note the broker's answer to a batch that it has written."""
@@ -78,7 +81,8 @@ class ClockCheck:
                     "depend on the topic's settings; use a Kafka that applies them, or the write mode ReadOnly"
                 )
             self.warning = f"the broker {_FINDING.format('reported')}, so {SETTINGS[TIMESTAMP_TYPE].risk}"
-            if not known.values.keys() >= _USUAL_DEFAULTS:
+            self.is_echo = not known.values.keys() >= _USUAL_DEFAULTS
+            if self.is_echo:
                 self.warning += "; it seems to repeat all settings without applying them, so only ReadOnly is safe"
             logger.warning("the broker does not set the timestamps of records", extra={"detail": self.warning})
         self._has_passed = True

@@ -183,6 +183,11 @@ class KafkaLog(SharedLog):
         return self._clock_check.warning
 
     @property
+    def echo_warning(self) -> str:
+        """See `SharedLog`."""
+        return self.clock_warning if self._clock_check.is_echo else ""
+
+    @property
     def broker_zone(self) -> str:
         """See `SharedLog`."""
         return self._partition.metadata.find_leader_rack(PARTITION)

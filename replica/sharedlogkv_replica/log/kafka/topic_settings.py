@@ -85,9 +85,13 @@ def promises_clock(known: KnownConfig) -> bool:
 
 
 def check_known(topic: str, known: KnownConfig, *, writes: bool) -> None:
-    """Raise `LogRefused` for an unsafe declaration, or if a needed setting that a replica works with is unknown."""
+    """Raise `LogRefused` if a needed setting is unknown, or is declared with an unsafe value.
+
+    The two settings for replication may be unknown, because a replica also accepts any value that Kafka reports for
+    them. The operator and `check-kafka` require them.
+    """
     unknown = known.propose_declarations(writes=writes, wanted={MIN_ISR: SETTINGS[MIN_ISR].value})
-    if unknown.keys() - {MIN_ISR, UNCLEAN_ELECTION}:  # A replica also accepts any reported value of these two.
+    if unknown.keys() - {MIN_ISR, UNCLEAN_ELECTION}:
         option = format_settings({**known.declared, **unknown}, separator=",")
         raise LogRefused(
             f"the broker does not report {', '.join(unknown)} of the topic {topic}, on which the store's guarantees "

@@ -26,19 +26,23 @@ class FenceGate:
 
     Attributes:
         is_open: True once the replica may write.
-        warning: the risk of a log without a fence; otherwise empty.
         refusal: why the log has refused the last test; empty if it did not.
     """
 
     def __init__(self, log: SharedLog, *, timeout_seconds: float) -> None:
         self.is_open = False
-        self.warning = ""
         self.refusal = ""
         self._log = log
         self._timeout_seconds = timeout_seconds
         self._lock = asyncio.Lock()
         self._retry_at = -math.inf
         self._has_no_clock = False
+        self._warning = ""
+
+    @property
+    def warning(self) -> str:
+        """Why the log's fence can't be trusted, as the gate's test or a leader's claim has found; otherwise empty."""
+        return self._warning or self._log.echo_warning
 
     async def check(self, *, for_write: bool) -> None:
         """Return if the gate is open, after a test if one is due.
@@ -59,7 +63,7 @@ class FenceGate:
             await self._log.check_fence(timeout_seconds=self._timeout_seconds)
         except NoFence as error:
             logger.warning("writing to a log without a fence", extra={"detail": str(error)})
-            self.is_open, self.refusal, self.warning = True, "", str(error)
+            self.is_open, self.refusal, self._warning = True, "", str(error)
         except LogRefused as error:
             if str(error) != self.refusal:
                 logger.warning("the log refuses writes", extra={"detail": str(error)})
