@@ -73,6 +73,7 @@ venv: $(VENV)/.installed ## Create .venv with the project and all that its tests
 
 $(VENV)/.installed: $(VENV_INPUTS)
 	tools/create-venv $(PYTHON) '.[dev]'
+	$(BIN)/python replica/console_libraries/fetch.py # An installation goes on without them, but the tests can't.
 	touch $@ $(VENV)/.programs
 
 $(VENV)/.programs: $(VENV_INPUTS)
