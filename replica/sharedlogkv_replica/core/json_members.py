@@ -6,8 +6,11 @@ from typing import Any, Final
 
 import orjson
 
-_KEY_MEMBERS: Final = ("key", "put", "delete", "get")
-"""Two keys in one object are two conditions or operations whose braces are missing."""
+_DEFINING_MEMBERS: Final = ("key", "put", "delete", "get", "result", "target")
+"""Two values of such a member are two conditions or operations whose braces are missing.
+
+Two values of another member, such as `version`, can't both apply. So the later value is an override.
+"""
 
 
 def join_members(pairs: Iterable[tuple[str, Any]]) -> dict[str, Any]:
@@ -27,7 +30,7 @@ def join_members(pairs: Iterable[tuple[str, Any]]) -> dict[str, Any]:
 def _is_dropped(name: str, earlier: object, later: object) -> bool:
     if isinstance(earlier, list) and isinstance(later, list):
         return not set(map(_to_text, later)).issuperset(map(_to_text, earlier))
-    return earlier != later and (isinstance(earlier, list | tuple) or name.removesuffix("Base64") in _KEY_MEMBERS)
+    return earlier != later and (isinstance(earlier, list | tuple) or name.removesuffix("Base64") in _DEFINING_MEMBERS)
 
 
 def _to_text(entry: object) -> str:

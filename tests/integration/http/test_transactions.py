@@ -132,6 +132,13 @@ async def test_pipelined_writes_and_transactions_keep_their_order(client: Client
 # --- bad input ---
 
 
+async def test_the_later_of_two_versions_is_the_condition(client: Client) -> None:
+    version = int((await client.ask("PUT", "/v1/kv/a", body=b"1")).header("etag").strip('"'))
+    body = b'{"if":[{"key":"a","version":%d,"version":%d}],"then":[{"delete":"a"}]}'
+    assert (await client.ask("POST", "/v1/txn", body=body % (version, version + 1))).status == 412
+    assert (await client.ask("POST", "/v1/txn", body=body % (version + 1, version))).status == 200
+
+
 async def test_a_body_that_is_no_transaction_is_refused(client: Client) -> None:
     bodies = [b"", b"{", b"[]", b"null", b"1", b"{}{}", b"\xff", b"[" * 100_000, b'{"then":' + b"[" * 100_000]
     bodies += [b'{"when":[]}', b'{"if":{}}', b'{"then":null}', b'{"else":null}', b'{"else":"a"}', b'{"then":[[]]}']

@@ -108,6 +108,7 @@ _MALFORMED = {
     "two of a oneof": ('{"compare":[{"version":1,"value":""}]}', "target_union of a Compare is set twice"),
     "both spellings": ('{"compare":[{"range_end":"","rangeEnd":""}]}', "range_end of a Compare is set twice"),
     "repeated member": ('{"compare":[{"version":1}],"compare":[]}', "'compare' is set twice"),
+    "two bounds": ('{"compare":[{"result":"GREATER","version":1,"result":"LESS","version":5}]}', "'result' is set"),
     "repeated as null": ('{"compare":[{"version":1}],"compare":null}', "'compare' is set twice"),
     "object for an array": ('{"compare":{}}', "compare must be an array"),
     "array": ("[]", "a TxnRequest must be an object"),
