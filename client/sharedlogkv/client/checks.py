@@ -74,7 +74,7 @@ def lease_id(name: str, given: object) -> str:
 
 
 def flag(name: str, given: object) -> bool:
-    """Return a truth value. Text must say "true", because "false", or a prefix in the wrong place, is true too."""
+    """Return a truth value. Text must mean true, because Python takes "false" or a misplaced prefix as true."""
     if given and isinstance(word := _decode(given), str | os.PathLike) and not TRUTH.get(str(word).lower()):
         refuse(name, given, "True or False")
     return bool(given)
@@ -89,7 +89,9 @@ def integer(name: str, given: object, advice: str = "") -> int:
 
 def version(name: str, given: object) -> int:
     """Return a version. "0" is refused, because `NO_VERSION` prints so too."""
-    return revision(name, given) or (0 if given is False else integer(name, given))
+    if (number := revision(name, given)) == 0 and isinstance(_decode(given), str):
+        refuse(name, given, "int")
+    return number
 
 
 def revision(name: str, given: object) -> int:

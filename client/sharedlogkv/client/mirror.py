@@ -48,7 +48,7 @@ class Mirror(MirrorContent[Value]):
 
     def _read(self) -> State:
         if not self._state.log_id:
-            self._warn_once(f"the mirror of {self._name('')!r} is not loaded, so it has no keys; {_USAGE}")
+            self._warn_once("load", f"the mirror of {self._name('')!r} is not loaded, so it has no keys; {_USAGE}")
         return self._state
 
     async def wait(self, state: str | int) -> None:
@@ -167,7 +167,8 @@ class Mirror(MirrorContent[Value]):
     def _strip_prefix(self, key: str) -> str:
         name = to_key(to_bytes(key)[len(self._prefix) :])
         if name.startswith("/") and self._prefix[-1:] not in (b"", b"/"):
-            self._warn_once(f"names in the mirror of {self._name('')!r} begin with a slash; mirror {self._name('/')!r}")
+            message = f"names in the mirror of {self._name('')!r} begin with a slash; mirror {self._name('/')!r}"
+            self._warn_once("slash", message)
         return name
 
     def _notify(self) -> None:

@@ -111,7 +111,8 @@ class MirrorContent(Mapping[str, Value]):
             return default
         truth = checks.TRUTH.get(raw.decode("utf-8-sig", "replace").strip().lower())
         if truth is None:
-            self._warn_once(f"the flag {self._name(key)!r} is neither on nor off, so its default counts", raw)
+            message = f"the flag {self._name(key)!r} is neither on nor off, so it counts as {default}"
+            self._warn_once(f"flag {key}", message, raw)
         return default if truth is None else truth
 
     @property
@@ -143,7 +144,8 @@ class MirrorContent(Mapping[str, Value]):
         if self._decode is None:
             return cast(Value, raw)
         if self._decode is cast(object, str) and raw.endswith(b"\n") and raw.count(b"\n") == 1:
-            self._warn_once(f"the value of {self._name(key)!r} ends with a line break; decode=str.strip removes it")
+            message = f"the value of {self._name(key)!r} ends with a line break; decode=str.strip removes it"
+            self._warn_once("line break", message)
         try:
             return self._decode(raw.decode("utf-8-sig"))
         except Exception as error:  # A KeyError would make the key look missing.
@@ -159,10 +161,10 @@ class MirrorContent(Mapping[str, Value]):
                 logger.warning("a change is not passed to on_change: %s", error)
         return changes
 
-    def _warn_once(self, message: str, value: bytes = b"") -> None:
-        """Log a warning, and repeat it only for another value."""
-        if self._warnings.get(message) != value:
-            self._warnings[message] = value
+    def _warn_once(self, subject: str, message: str, value: bytes = b"") -> None:
+        """Log one warning for each subject, and repeat it only for another value."""
+        if self._warnings.get(subject) != value:
+            self._warnings[subject] = value
             logger.warning("%s", message)
 
     def _log_failed_callback(self, error: BaseException) -> None:

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import KW_ONLY, dataclass
-from typing import Any, Final, TypeAlias
+from typing import Any, Final, SupportsFloat, TypeAlias
 
 from sharedlogkv.client import checks
 from sharedlogkv.client.errors import ResultsLost
@@ -54,7 +54,8 @@ class Delete:
     prefix: bool = False
 
     def __post_init__(self) -> None:
-        if not self.key and self.prefix and isinstance(self.prefix, list | tuple | set):  # It would delete all keys.
+        deletes_all = not self.key and self.prefix
+        if deletes_all and not isinstance(self.prefix, SupportsFloat | str | bytes):  # such as a list, or a UUID
             checks.refuse("Delete.prefix", self.prefix, "True or False", "give each prefix as the key of a Delete")
         _check_fields(self, key=checks.key, prefix=checks.flag)
 

@@ -34,7 +34,7 @@ async def test_a_prefix_without_its_slash_gets_one_warning(store: Store, caplog,
 
 
 async def test_the_line_break_of_a_one_line_text_gets_one_warning(store: Store, caplog) -> None:
-    values = {"host": "db1\r\n", "port": "5432", "motd": "two\nlines\n"}
+    values = {"host": "db1\r\n", "port": "5432", "motd": "two\nlines\n", "user": "shop\n"}
     await store.transaction(then=[Put(f"app/{key}", value) for key, value in values.items()])
     async with store.mirror("app/", decode=str) as exact, store.mirror("app/", decode=str.strip) as stripped:
         assert dict(exact) == exact.copy() == values

@@ -1,6 +1,7 @@
 """The client refuses wrong types before it sends anything. The store here is never opened, so it can't send."""
 
 import inspect
+import uuid
 from datetime import timedelta
 from pathlib import Path
 
@@ -47,6 +48,7 @@ MISTAKES = [
     (lambda _: Put(1, "v"), r"Put\.key must be"),
     (lambda _: Put("k", "v", lease=LEASE), r"Put\.lease must be"),
     (lambda _: Put("k", "v", ttl_seconds=True), r"Put\.ttl_seconds must be"),
+    (lambda _: Delete("", prefix=uuid.UUID(int=7)), r"Delete\.prefix must be True or False"),
     (lambda _: Delete("", prefix="users/"), r"Delete\.prefix must be True or False"),
     (lambda _: Delete("", prefix=["users/"]), r"Delete\.prefix must be True or False"),
     (lambda _: Delete("users", prefix="false"), r"Delete\.prefix must be True or False"),
