@@ -15,6 +15,7 @@ from sharedlogkv.inputs.typed import parse_seconds, parse_whole_seconds, parse_w
 _T = TypeVar("_T")
 _KIND_NAMES: Final = ("slkv", "sharedlogkv", "sharedlogkvs")
 _AMBIGUOUS_DURATION: Final = re.compile(r"([0-9.]+(?:e[0-9]+)?) ?(m|ms)?")
+_M_BEFORE_DAYS: Final = re.compile(r"([0-9]+) ?(m)[ ,]*[0-9]+ ?[dw]")
 
 
 class KeepFor(NamedTuple):
@@ -94,7 +95,7 @@ def parse_keep_for(text: str) -> KeepFor:
     lower = text.strip().lower()
     if re.fullmatch("[1-9][0-9]{2,8}m?", text) and int(lower.rstrip("m")) > 600 and parse_seconds(lower) % 3600 == 0:
         return KeepFor(parse_seconds(lower))  # whole hours such as 86400 or 1440m are too large for days or months
-    if match := _AMBIGUOUS_DURATION.fullmatch(lower):
+    if match := _AMBIGUOUS_DURATION.fullmatch(lower) or _M_BEFORE_DAYS.match(lower):
         number, problem = match[1], "may mean months" if match[2] else "has no unit"
         examples = f"{number}min or {number}mo" if match[2] else f"{number}d or {number}s"
         return KeepFor(math.inf, f"{text.strip()} {problem}; write {examples}")

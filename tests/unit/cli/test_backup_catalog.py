@@ -174,7 +174,9 @@ def test_a_retention_has_a_unit(text, seconds):
     assert parse_keep_for(text) == (seconds, "")
 
 
-@pytest.mark.parametrize("text", ["30", "9999", "120m", "1200M", " 0", "1.5", "1e3", "7m", "7M", "7 m", "6ms"])
+@pytest.mark.parametrize(
+    "text", ["30", "9999", "120m", "1200M", "6m2w", "1m 15d", " 0", "1.5", "1e3", "7m", "7M", "7 m", "6ms"]
+)
 def test_a_bare_number_and_a_lone_m_are_ambiguous(text):
     assert "write" in parse_keep_for(text).ambiguity
 
