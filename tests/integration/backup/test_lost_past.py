@@ -10,6 +10,7 @@ import aiohttp
 import pytest
 
 from sharedlogkv.cli.errors import ExitStatus
+from sharedlogkv_replica.core.control_records import LossReport, encode_control_record
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker
@@ -32,14 +33,18 @@ async def write(service, key, value=b"1"):
     return service.replica.revision
 
 
-async def read_past(service, point):
-    """Return the values at a point, or the text of the refusal or the doubt."""
+async def scan_past(service, point):
+    """Return the values at a point, and the last line of the answer."""
     url = f"http://{LOOPBACK}:{service.server.port}/v1/past"
     async with aiohttp.request("GET", url, params={"at": point}) as answer:
         *steps, last = map(json.loads, (await answer.read()).splitlines())
-    if "error" in last:
-        return last["error"]["detail"]
-    return last.get("doubt") or {item["key"]: item["value"] for step in steps for item in step.get("items", ())}
+    return {item["key"]: item["value"] for step in steps for item in step.get("items", ())}, last
+
+
+async def read_past(service, point):
+    """Return the values at a point, or the text of the refusal or the doubt."""
+    values, last = await scan_past(service, point)
+    return last["error"]["detail"] if "error" in last else last.get("doubt") or values
 
 
 def compact_all(broker):
@@ -162,6 +167,35 @@ async def test_a_raised_retention_brings_back_no_compacted_moment_and_later_ones
         await write(service, "price", b"60")
         await write(service, "new")
         assert await read_past(service, intact) == {"before": "1", "after": "1", "price": "50", "filler": "1"}
+
+
+@pytest.mark.asyncio
+async def test_a_state_before_skipped_revisions_is_doubted_and_a_lost_revision_is_refused():
+    async with serving(write_mode=WriteMode.LEADER) as service:
+        before = await write(service, "pear")
+        lost = before + 5
+        service.broker.append([encode_control_record(LossReport(lost))])
+        await eventually(lambda: service.replica.position == service.broker.end)
+        after = await write(service, "apple")  # the leader skips first
+        values, last = await scan_past(service, before)
+        assert (values, "lost writes" in last["doubt"]) == ({"pear": "1"}, True)
+        _, last = await scan_past(service, lost)
+        assert "lost writes" in last["error"]["detail"]
+        assert await read_past(service, after) == {"pear": "1", "apple": "1"}
+
+
+def test_a_moment_that_the_clock_has_passed_twice_gets_a_warning_and_no_export(start_store, slkv, caplog):
+    start_seconds = now_seconds = int(time.time()) - 100
+    url = start_store(broker=MemoryBroker(compaction_lag_seconds=600, now_ms=lambda: now_seconds * 1000)).url
+    revision = put(url, "a", "first")
+    for seconds in (60, 10):
+        now_seconds = start_seconds + seconds
+        put(url, "a", "later")
+    moment = datetime.fromtimestamp(start_seconds + 50, UTC).isoformat()
+    assert slkv(url, "get", "a", "--at", moment).output == "first"
+    assert "out of order" in caplog.text
+    statuses = [slkv(url, "export", "-", "--at", point).status for point in (moment, revision)]
+    assert statuses == [ExitStatus.HISTORY_GONE, ExitStatus.OK]
 
 
 @pytest.mark.asyncio
