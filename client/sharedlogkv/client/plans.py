@@ -1,4 +1,4 @@
-"""The requests with which `slkv` checks and writes a plan, beyond those of the public client."""
+"""The requests with which `slkv` checks and writes a plan. The public client lacks them."""
 
 import json
 from collections.abc import Sequence

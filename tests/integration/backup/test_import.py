@@ -12,7 +12,7 @@ import pytest
 
 from sharedlogkv.cli.arguments import parse_arguments
 from sharedlogkv.cli.errors import ExitStatus
-from sharedlogkv.cli.plans import execution
+from sharedlogkv.cli.plans import conflicts, execution
 from sharedlogkv.cli.scope import Scope
 from sharedlogkv.client import OutcomeUnknown, Put
 from sharedlogkv.client.plans import PreparedWrite
@@ -174,6 +174,11 @@ def test_an_import_of_any_size_writes_nothing_after_a_conflict_during_its_questi
     result = slkv(url, "import", save(files), "--prefix=p", "--prune")
     assert (result.status, read_values(url)) == (ExitStatus.CONDITION_FAILED, before | {key: b"theirs"})
     assert f"nothing was written, because somebody has changed the key '{key}'" in result.notes
+
+
+@pytest.fixture(autouse=True)
+def no_wait_for_busy_writers(monkeypatch):
+    monkeypatch.setattr(conflicts, "PAUSES_SECONDS", [0])
 
 
 @pytest.fixture

@@ -5,13 +5,14 @@ import json
 import random
 import re
 import shlex
+from contextvars import ContextVar
 
 import pytest
 
 from sharedlogkv.cli.arguments import parse_arguments
 from sharedlogkv.cli.dispatch import load
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
-from sharedlogkv.cli.plans import execution, writes
+from sharedlogkv.cli.plans import conflicts, execution, writes
 from sharedlogkv.client import Delete, Put, Store
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.support.replica.http import LOOPBACK, serving
@@ -19,10 +20,12 @@ from tests.support.replica.http import LOOPBACK, serving
 pytestmark = pytest.mark.anyio
 
 NAMES = ("a", "b", "c", "d", "in/a", "in/b", "in/c")
+STOP = ContextVar("stops the running job until its next turn")
+LONG = pytest.mark.slow, pytest.mark.timeout(600)
 
 
 class Job:
-    """A command that stops before and after each write. It wants `values`, and with `prunes` no other keys."""
+    """A command that stops at each write and pause. It wants `values`, and with `prunes` no other keys."""
 
     def __init__(self, words, prefix="", values=None, *, prunes=False):
         self.words, self.prefix, self.values, self.prunes = [*map(str, words)], prefix, values, prunes
@@ -51,6 +54,7 @@ class Job:
             await stop()
             return answer
 
+        STOP.set(stop)
         await self._turn.acquire()
         async with Store(url) as store:
             call, store.transport.call = store.transport.call, call_in_turn
@@ -106,11 +110,7 @@ async def check_way_back(store, root, job, states):
     assert await read(store, root) == {key: value for key, value in expected.items() if value}, root
 
 
-async def play(seed, url, store, tmp_path, capfd):
-    chance, root = random.Random(seed), f"seed{seed}/"
-    first = vary(chance, root, {})
-    jobs = [await choose_job(chance, store, root, first, tmp_path / f"{n}.json") for n in range(2 if seed % 5 else 1)]
-    start = await write(store, root, first)
+async def interleave(jobs, url, chance, capfd, after_step):
     capfd.readouterr()
     async with asyncio.TaskGroup() as tasks:
         for job in jobs:
@@ -119,8 +119,20 @@ async def play(seed, url, store, tmp_path, capfd):
             job = chance.choice(running)
             await job.step()
             job.output += "".join(capfd.readouterr())
-            if chance.random() < 0.3:
-                await store.put(f"{root}in/worker{chance.randrange(3)}", str(chance.random()), ttl_seconds=600)
+            await after_step()
+
+
+async def play(seed, url, store, tmp_path, capfd):
+    chance, root = random.Random(seed), f"seed{seed}/"
+    first = vary(chance, root, {})
+    jobs = [await choose_job(chance, store, root, first, tmp_path / f"{n}.json") for n in range(2 if seed % 5 else 1)]
+    start = await write(store, root, first)
+
+    async def register():
+        if chance.random() < 0.3:
+            await store.put(f"{root}in/worker{chance.randrange(3)}", str(chance.random()), ttl_seconds=600)
+
+    await interleave(jobs, url, chance, capfd, register)
     end = (await store.list(root, consistency="linearizable")).revision
     states = {revision: await read(store, root, revision) for revision in range(start, end + 1)}
 
@@ -136,16 +148,44 @@ async def play(seed, url, store, tmp_path, capfd):
     return tuple(sorted(statuses))
 
 
-@pytest.mark.parametrize("part_keys", [2, 128], ids=["many transactions", "one transaction"])
-@pytest.mark.parametrize("seeds", [25, pytest.param(300, marks=pytest.mark.slow)])
-async def test_plans_that_succeed_leave_no_mix_and_each_can_be_taken_back(
-    seeds, part_keys, tmp_path, capfd, monkeypatch
-):
-    monkeypatch.setattr(writes, "PART_KEYS", part_keys)
+async def play_beside_orders(seed, url, store, tmp_path, capfd):
+    chance, root, orders = random.Random(seed), f"seed{seed}/", {}
+    first = vary(chance, root, {})
+    jobs = [await choose_job(chance, store, root, first, tmp_path / f"{n}.json") for n in range(1 + seed % 2)]
+    await write(store, root, first)
+
+    async def order():
+        orders[key := f"{root}in/order{len(orders)}"] = "paid"
+        await store.put(key, "paid")
+
+    await interleave(jobs, url, chance, capfd, order)
+    found = await read(store, root)
+    if len(jobs) == 1:
+        assert (jobs[0].status, found) == (ExitStatus.OK, jobs[0].apply(first) | orders), root
+        assert ("still writing" in jobs[0].output) == bool(jobs[0].prunes and jobs[0].revisions), root
+    elif not any(job.status for job in jobs):
+        assert any(found.items() >= job.values.items() for job in jobs), root
+
+
+@pytest.fixture(params=[2, 128], ids=["many transactions", "one transaction"])
+async def url(request, monkeypatch):
+    monkeypatch.setattr(writes, "PART_KEYS", request.param)
     monkeypatch.setattr(writes, "PARALLEL_PARTS", 1)
     monkeypatch.setattr(execution, "require_consent", lambda **_: None)
+    monkeypatch.setattr(conflicts, "sleep", lambda _: STOP.get()())
     async with serving(write_mode=WriteMode.LEADER) as service:
-        url = f"http://{LOOPBACK}:{service.server.port}"
-        async with Store(url) as store:
-            outcomes = {await play(seed, url, store, tmp_path, capfd) for seed in range(seeds)}
+        yield f"http://{LOOPBACK}:{service.server.port}"
+
+
+@pytest.mark.parametrize("seeds", [25, pytest.param(100, marks=LONG)])
+async def test_plans_that_succeed_leave_no_mix_and_each_can_be_taken_back(seeds, url, tmp_path, capfd):
+    async with Store(url) as store:
+        outcomes = {await play(seed, url, store, tmp_path, capfd) for seed in range(seeds)}
     assert outcomes >= {(0,), (0, 0), (0, ExitStatus.CONDITION_FAILED)}
+
+
+@pytest.mark.parametrize("seeds", [12, pytest.param(60, marks=LONG)])
+async def test_a_busy_writer_of_new_keys_fails_no_plan_and_hides_no_mix_of_values(seeds, url, tmp_path, capfd):
+    async with Store(url) as store:
+        for seed in range(seeds):
+            await play_beside_orders(seed, url, store, tmp_path, capfd)

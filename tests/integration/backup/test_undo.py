@@ -325,7 +325,8 @@ def test_a_left_out_key_fails_an_undo_that_names_it_or_its_revision(start_store,
     first, last = (with_store(url, lambda store, each=each: store.put("a", each, ttl_seconds=600)) for each in "12")
     for words in (("a",), ("a", "--to", first.revision), ("--revision", last.revision), ("--revision", first.revision)):
         assert [slkv(url, "undo", *words, option).status for option in ("-y", "--dry-run")] == [4, 0]
-    assert slkv(url, "undo", "--all", "--to", first.revision, "-y").status == 0
+    unnamed = slkv(url, "undo", "--all", "--to", first.revision, "-y")
+    assert (unnamed.status, "warning: left out 1 key" in unnamed.notes) == (0, True)
 
 
 def test_a_prefix_that_reaches_into_another_folder_gets_a_warning(start_store, slkv):

@@ -86,7 +86,7 @@ class Execution:
             is_input_used: see `require_consent`.
 
         Returns:
-            True if the plan was one transaction, and the command's writes are now mixed with those of another client.
+            True if the plan was one transaction, and has landed beside a conflicting write.
         """
         plan, arguments, receipt = self._plans[-1], self._arguments, self._receipt
         self._conflict = None
@@ -136,7 +136,8 @@ class Execution:
 
         Args:
             members: the command's own part of the JSON.
-            withheld: the number of keys that the user has asked for, and that the plan has left out.
+            withheld: the number of keys that the user has named, and that the plan has left out. Other keys that the
+                plan has left out are only worth a warning.
 
         Raises:
             CommandFailed: not all was done.
@@ -153,9 +154,11 @@ class Execution:
         if self._conflict is not None:
             message = f"the keys are not as planned, because {self._conflict}; repeat the command, or take it back"
             raise CommandFailed(message, ExitStatus.CONDITION_FAILED)
-        if (count := receipt.skipped + withheld) and not self._arguments.dry_run:
+        if (count := self._plans[-1].left_out.total()) and not self._arguments.dry_run:
             message = f"left out {format_count(count, 'key')}; the lines above name the reasons"
-            raise CommandFailed(message, ExitStatus.CONDITION_FAILED)
+            if receipt.skipped or withheld:
+                raise CommandFailed(message, ExitStatus.CONDITION_FAILED)
+            streams.note(f"warning: {message}")
 
     def _build_json(self) -> dict[str, object]:
         plan, receipt = self._plans[-1], self._receipt

@@ -19,6 +19,7 @@ from sharedlogkv.cli.plans.plan import Plan, Reason
 from sharedlogkv.cli.plans.receipt import Receipt
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.progress_bar import show_phase
+from sharedlogkv.cli.terminal.text import format_count
 from sharedlogkv.client import Compare, ConditionFailed, Delete, Item, LeaseNotFound, NotDone, Put, Refused, Store
 from sharedlogkv.client.deletion import PART_KEYS
 from sharedlogkv.client.plans import PreparedWrite
@@ -78,15 +79,18 @@ class Writer:
         else:
             with show_phase("writing", len(self._plan)) as self._advance:
                 await self._write_in_parts(stops_early=stops_early)
-        if not receipt.skipped:
-            await self._check(at=None if receipt.done_by_others else max(receipt.revisions, default=None))
+        completed_at = None if receipt.done_by_others else max(receipt.revisions, default=None)
+        if not receipt.skipped and (keys := await self._check(at=completed_at)):
+            kept = f"{format_count(len(keys), 'key')} since the plan, such as '{format_visibly(keys[0])}'"
+            streams.note(f"warning: a client that is still writing has put {kept}; its values stay")
 
-    async def _check(self, *, pending: Collection[Kind] = (), at: int | None = None) -> None:
-        """Compare the plan with the present or a revision, unless all revisions since the plan are its own."""
-        alone = self._plan.revision + sum(each > self._plan.revision for each in self._receipt.revisions)
+    async def _check(self, *, pending: Collection[Kind] = (), at: int | None = None) -> list[bytes]:
+        """Apply `require_as_planned` to the present or a revision, unless nobody else has written since the plan."""
+        revision_if_alone = self._plan.revision + sum(each > self._plan.revision for each in self._receipt.revisions)
         with open_past(self._store, self._plan.scope) as past:
-            if at != alone and (state := await past.read_state(at)).revision != alone:
-                await require_as_planned(state, self._plan, pending)
+            if at == revision_if_alone or (state := await past.read_state(at)).revision == revision_if_alone:
+                return []
+            return await require_as_planned(self._store, state, self._plan, pending)
 
     async def _write_all_or_nothing(self) -> None:
         """Send one transaction. As many kept keys as fit become conditions."""
@@ -108,7 +112,8 @@ class Writer:
             await self._write_part([*puts, *deletions])
             return
         with Plan() as postponed:
-            await self._write_in_rounds(puts, postponed if plan.counts["created"] < len(plan) else None)
+            may_free_room = plan.counts["created"] < len(plan)
+            await self._write_in_rounds(puts, postponed if may_free_room else None)
             if stops_early and plan.counts["deleted"]:
                 if self._receipt.skipped:
                     streams.note("no key is deleted, because not all new values were written")
@@ -172,7 +177,7 @@ class Writer:
             yield part
 
     async def _write_part(self, writes: Sequence[Difference], postponed: Plan | None = None) -> None:
-        """Send one transaction, or those of its writes that the store accepts. `postponed` gets those without room."""
+        """Send one transaction, without the writes that the store refuses. `postponed` gets writes without room."""
         while writes:
             try:
                 await self._send(writes)
