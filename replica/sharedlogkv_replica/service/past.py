@@ -231,11 +231,11 @@ class PastRead:
                 async with contextlib.aclosing(reads.read_log(self._call, self.end, require_rights)) as parts:
                     async for part in parts:
                         yield self._scan.add(part)
+                await self._judge()
         except LogTruncated:
             if loss := await self._find_loss():
                 raise PastOutOfReach(self._format_target(), loss) from None
             raise
-        await self._judge()
 
     async def _find_loss(self) -> str:
         """Return which records the log has lost; empty if none. A scan takes such a loss for compaction."""
