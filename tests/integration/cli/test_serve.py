@@ -40,7 +40,7 @@ def fail_to_serve(folder, *options):
         command, cwd=folder, env=build_environ(), capture_output=True, text=True, timeout=60, check=False
     )
     assert (done.returncode, done.stdout) == (1, "")
-    [line] = done.stderr.splitlines()
+    [line] = [each for each in done.stderr.splitlines() if "port 0 is not used" not in each]
     return line
 
 

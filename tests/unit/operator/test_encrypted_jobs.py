@@ -134,4 +134,4 @@ async def test_the_plugin_starts_no_job_from_a_cron_job_that_lacks_recipients(mo
     kubectl = Namespace(get=AsyncMock(return_value={"items": [find_child(world, "CronJob")]}))
     monkeypatch.setattr(backup, "find_store", AsyncMock(return_value=StoreResource(world.body, kubectl)))
     with pytest.raises(CommandFailed, match=refusal):
-        await backup.request_backup(Namespace())
+        await backup.request_backup(parse_arguments(["backup", "shop"], {}, is_plugin=True))

@@ -39,7 +39,7 @@ def recognise_data(path: Path) -> StoreData | None:
 
 
 def may_be_backup(path: Path) -> bool:
-    """Return True for a backup. The name reveals a backup that is unfinished, unreadable, or packed by another program."""
+    """Return True for a backup. If a file is unfinished, unreadable or packed again, its name decides."""
     has_name = _BACKUP_NAME.search(path.name) or PARTIAL_NAME.fullmatch(path.name)
     is_unknown = path.suffix in (".gz", ".age", ".slkv") and not os.access(path, os.R_OK, follow_symlinks=False)
     return bool(has_name) or is_unknown or recognise_data(path) is StoreData.BACKUP

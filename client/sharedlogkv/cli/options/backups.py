@@ -71,6 +71,7 @@ def _add_backup(command: Parser) -> None:
     add("--keep-for", metavar="DURATION", type=types.parse_keep_for, help=summary)
     add("--replace", action="store_true", help="replace any backup, and keep no copy of a fuller one")
     add_recipients(command)
+    command.epilog = "In the operator's clones, $SLKV_CLONE makes an --at before the store's creation an error."
     summary = "for the operator's clones: encrypt to this identity, which is created if missing"
     add("--clone-key", metavar="FILE", type=types.parse_location, help=summary)
     _add_backup_results(command)
