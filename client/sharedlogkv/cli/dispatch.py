@@ -14,7 +14,7 @@ def run_command(arguments: Invocation, environ: Mapping[str, str]) -> None:
     if arguments.handler.needs is Needs.NOTHING:
         function(arguments)
     else:
-        from sharedlogkv.cli.terminal.event_loop import run_until_signalled  # noqa: PLC0415
+        from sharedlogkv.cli.terminal.event_loop import run_until_signalled  # noqa: PLC0415 -- slow to import
 
         assert isinstance(arguments, Arguments)
         run_until_signalled(_run_in_event_loop(function, arguments, environ))
@@ -27,8 +27,8 @@ def load(name: str) -> Any:
 
 
 async def _run_in_event_loop(function: Any, arguments: Arguments, environ: Mapping[str, str]) -> None:
-    from sharedlogkv.cli.connection import parse_connection, translate_error  # noqa: PLC0415
-    from sharedlogkv.client import StoreError  # noqa: PLC0415
+    from sharedlogkv.cli.connection import parse_connection, translate_error  # noqa: PLC0415 -- slow to import
+    from sharedlogkv.client import StoreError  # noqa: PLC0415 -- slow to import
 
     try:
         if arguments.handler.needs is Needs.EVENT_LOOP:

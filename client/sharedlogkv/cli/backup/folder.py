@@ -110,7 +110,7 @@ def read_folder_if_allowed(location: Location) -> Folder | None:
 
 
 def _may_be_backup(name: str) -> bool:
-    """Return False for unfinished backups, which are hidden, for replaced files, and for those of other programs."""
+    """Return False for unfinished (hidden) backups, copies of replaced files, and other programs' files."""
     is_aside = name.startswith(".") or COPY_NAME.fullmatch(name)
     return not is_aside and (".slkv" in name or name.endswith((".gz", ".age")))
 

@@ -161,7 +161,7 @@ def _describe_file(entry: os.DirEntry[str]) -> StoredFile | None:
 
 
 def _may_be_planted(path: Path) -> bool:
-    """Return True for a stranger's file in a folder such as /tmp. The rule is that of Linux's `protected_regular`."""
+    """Return True for a stranger's file in a folder such as /tmp. Linux's `protected_regular` has the same rule."""
     if not path.is_file():
         return False
     folder, shared = path.parent.stat(), stat.S_ISVTX | stat.S_IWOTH

@@ -6,7 +6,7 @@ The first possible way is taken:
 2. The old file is overwritten. This is for another user's file, a bind mount, and a folder that is not writable.
 3. The new file is renamed with another owner or group, and a warning says so.
 
-Other hard links keep the old content if possible, because they may be snapshots, as those of `cp -al`.
+Other hard links keep the old content if possible, because they may be snapshots made by `cp -al`.
 """
 
 import contextlib

@@ -85,7 +85,7 @@ class Writer:
             streams.note(f"warning: a client that is still writing has put {kept}; its values stay")
 
     async def _check(self, *, pending: Collection[Kind] = (), at: int | None = None) -> list[bytes]:
-        """Apply `require_as_planned` to the present or a revision, unless nobody else has written since the plan."""
+        """Apply `require_as_planned` to the present or a revision, if another client has written since the plan."""
         revision_if_alone = self._plan.revision + sum(each > self._plan.revision for each in self._receipt.revisions)
         with open_past(self._store, self._plan.scope) as past:
             if at == revision_if_alone or (state := await past.read_state(at)).revision == revision_if_alone:
