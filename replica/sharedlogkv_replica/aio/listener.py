@@ -7,6 +7,9 @@ import struct
 from collections.abc import Callable, Iterator
 from typing import Final, Generic, Protocol, TypeVar
 
+import uvloop
+
+from sharedlogkv_replica.aio.backlog import BacklogDrainer
 from sharedlogkv_replica.aio.tls_server import TlsServer
 
 _BACKLOG: Final = 4096
@@ -42,6 +45,7 @@ class Listener(Generic[Member]):
     def __init__(self) -> None:
         self._members: dict[Member, None] = {}  # the oldest first
         self._server: asyncio.Server | None = None
+        self._drainer: BacklogDrainer | None = None
         self._tls: TlsServer | None = None
         self._all_gone = asyncio.Event()
         self._all_gone.set()
@@ -82,11 +86,14 @@ class Listener(Generic[Member]):
         """
         loop = asyncio.get_running_loop()
         self._tls = tls
-        accept = connect if tls is None else lambda: tls.wrap(connect())
+        self._drainer = BacklogDrainer(connect if tls is None else lambda: tls.wrap(connect()))
+        accept = self._drainer.connect_and_drain
         if isinstance(port, socket.socket):
             self._server = await loop.create_server(accept, sock=port, backlog=_BACKLOG)
         else:
             self._server = await loop.create_server(accept, host, port, backlog=_BACKLOG)
+        if isinstance(loop, uvloop.Loop):
+            self._drainer.attach(self._server)
         if hasattr(socket, "TCP_NOTSENT_LOWAT"):
             for listening in self._server.sockets:  # accepted sockets inherit the option
                 with contextlib.suppress(OSError):  # some sandboxes lack it
@@ -108,6 +115,8 @@ class Listener(Generic[Member]):
         if self._server is not None:
             self._server.close()
             self._server = None
+        if self._drainer is not None:
+            self._drainer.close()
         if self._tls is not None:
             self._tls.abort_handshakes()
 
