@@ -10,7 +10,7 @@ from sharedlogkv_replica.core.records import START, Offset, Position
 from sharedlogkv_replica.errors import LogReplaced, WaitTimeout
 from sharedlogkv_replica.replication.state.waiters import RELEASED_PER_TURN, Waiters
 from tests.support.eventually import eventually
-from tests.unit.replication.map_position import MapPosition
+from tests.unit.replication.state.map_position import MapPosition
 
 pytestmark = pytest.mark.asyncio
 

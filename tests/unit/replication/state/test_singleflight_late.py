@@ -7,7 +7,7 @@ from sharedlogkv_replica.errors import LogUnavailable
 from sharedlogkv_replica.replication.state.singleflight import LATE_SECONDS, Singleflight
 from sharedlogkv_replica.replication.state.waiters import Waiters
 from tests.support import virtual_time
-from tests.unit.replication.test_singleflight import ScriptedRequests
+from tests.unit.replication.state.test_singleflight import ScriptedRequests
 
 
 def test_late_requests_are_overtaken_up_to_the_limit_and_answer_only_their_own_reads() -> None:

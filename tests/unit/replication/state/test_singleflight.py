@@ -9,7 +9,7 @@ from sharedlogkv_replica.errors import LogUnavailable, WaitTimeout
 from sharedlogkv_replica.replication.state.singleflight import Singleflight
 from sharedlogkv_replica.replication.state.waiters import Waiters
 from tests.support.eventually import eventually
-from tests.unit.replication.map_position import MapPosition
+from tests.unit.replication.state.map_position import MapPosition
 
 pytestmark = pytest.mark.asyncio
 

@@ -21,7 +21,7 @@ from tests.support.operator.fakes import never
 from tests.support.operator.objects import build_resource
 from tests.support.operator.outcomes import BINDING, BOUND, replicas
 from tests.support.operator.world import failing, set_interference
-from tests.unit.operator.test_report import SERVING, health, report, serving
+from tests.unit.operator.reconcile.test_report import SERVING, health, report, serving
 
 ELECTED = Leadership(Leader("store-1", 7), is_reported=True, refusal="")
 FULL = ("False/StoreFull",) * 2

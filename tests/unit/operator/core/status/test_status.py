@@ -16,7 +16,7 @@ from tests.support.operator.crd import CRD
 from tests.support.operator.objects import Manifest, build_resource
 from tests.support.operator.outcomes import BINDING, BOUND, replicas
 
-REPOSITORY = Path(__file__).parents[3]
+REPOSITORY = Path(__file__).parents[5]
 NOW = datetime(2026, 1, 2, 3, 4, 5, 600000, tzinfo=UTC)
 LATER = datetime(2026, 1, 2, 4, 0, 0, tzinfo=UTC)
 

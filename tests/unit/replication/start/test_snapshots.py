@@ -34,7 +34,7 @@ from tests.support.replica.snapshot_contents import DECISIONS
 from tests.support.replica.snapshots import SteppedState, cut_parts, join_pieces
 from tests.support.traced_memory import tracing_memory
 
-REPOSITORY = Path(__file__).parents[3]
+REPOSITORY = Path(__file__).parents[4]
 
 
 def in_loop(test):

@@ -11,7 +11,7 @@ from sharedlogkv_operator.core.model.conditions import parse_conditions
 from sharedlogkv_operator.core.model.size_report import SizeReport
 from tests.support.operator.objects import build_autoscaling
 from tests.support.operator.world import failing, never, set_interference, settled
-from tests.unit.operator.test_topic_prefixes import ONLY_OTHER
+from tests.unit.operator.core.topic.test_topic_prefixes import ONLY_OTHER
 
 pytestmark = pytest.mark.asyncio
 
