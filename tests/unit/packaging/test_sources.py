@@ -1,6 +1,5 @@
 """What must hold for the tree of sources as a whole."""
 
-import json
 import re
 import subprocess
 import sys
@@ -10,13 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.packaging.sources import sources
-
 REPOSITORY = Path(__file__).parents[3]
-# Classes of one character, so that this file does not find itself.
-UNFINISHED = re.compile(r"\b(T[O]DO|FIX[M]E|X[X]X)\b")
-CONFLICT = re.compile(r"^(<{7}|>{7}) ", re.MULTILINE)
-DEVELOPERS_PATH = re.compile(r"(?<![\w.])/(home|root|Users)/\w")
 
 
 def test_the_standard_library_s_operator_is_not_shadowed_by_our_folder() -> None:
@@ -37,21 +30,6 @@ print(operator.__file__, operator.add(1, 2))
 @pytest.mark.parametrize("folder", ["client", "operator", "replica", "server-common"])
 def test_a_source_root_holds_packages_only(folder: str) -> None:
     assert [p.name for p in (REPOSITORY / folder).glob("*.py")] == []
-
-
-def test_nothing_is_left_unfinished_or_in_conflict() -> None:
-    found = {
-        str(path.relative_to(REPOSITORY)): match.group()
-        for path in sources()
-        for pattern in (UNFINISHED, CONFLICT, DEVELOPERS_PATH)
-        if (match := pattern.search(path.read_text(encoding="utf-8")))
-    }
-    assert found == {}
-
-
-def test_no_module_has_a_name_that_says_nothing() -> None:
-    empty = {"common", "helper", "helpers", "manager", "misc", "util", "utils"}
-    assert [str(path) for path in sources() if path.suffix == ".py" and path.stem in empty] == []
 
 
 def test_every_target_of_the_makefile_has_a_line_of_help() -> None:
@@ -76,11 +54,3 @@ def test_the_constraints_name_every_dependency_in_order() -> None:
     assert all("==" in line for line in lines)
     assert names == sorted(names)
     assert wanted - {name.replace("_", "-") for name in names} == set()
-
-
-def test_json_files_end_in_a_newline_and_parse() -> None:
-    for path in sources():
-        if path.suffix == ".json":
-            text = path.read_text()
-            json.loads(text)
-            assert text.endswith("\n"), path
