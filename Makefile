@@ -37,9 +37,9 @@ PYTEST := $(BIN)/python -m pytest
 # One process for each processor. Add `-n 0` to ARGS for a debugger.
 PARALLEL := -n auto --maxprocesses 4 --dist loadfile
 # Tests marked `slow` run in `make test-rest` or `make test-long`, and when their own target is called.
-check test coverage: export PYTEST_ADDOPTS = -m 'not slow'
+check coverage: export PYTEST_ADDOPTS = -m 'not slow'
 # These targets test the sources that `pip install` gives to users, even if build/compiled exists.
-check test coverage: export UNCOMPILED = 1
+check coverage: export UNCOMPILED = 1
 WITH_BROKER := $(BIN)/python -m tests.support.log.kafka_broker
 PIPELINE := $(PYTHON) -m tools.pipeline
 TESTBED := tools/testbed/testbed
@@ -50,21 +50,24 @@ help: ## List the targets
 
 ##@ Try it
 
+# Only the command line names a cluster. A CONTEXT in the environment may be meant for another program.
+typed_option = $(if $(findstring command line,$(origin $(2))),$(1)="$$$(2)")
+
 .PHONY: demo
-demo: ## Show the store on this machine, then the operator on a cluster, which keeps running
-	@$(PYTHON) -m demo
+demo: ## Show the store and its operator (CONTEXT=kind-kind: on this cluster of yours, without root)
+	@$(PYTHON) -m demo $(call typed_option,--context,CONTEXT) $(call typed_option,--image,IMAGE)
 
 .PHONY: demo-kubernetes
 demo-kubernetes: ## Show a hosted Kubernetes control plane whose only state is one Kafka topic
-	@$(PYTHON) -m demo kubernetes
+	@$(PYTHON) -m demo kubernetes $(call typed_option,--context,CONTEXT)
 
 .PHONY: demo-undo
 demo-undo: ## Delete a prefix under load, and bring it back with one command (no cluster, no root)
 	@$(PYTHON) -m demo undo
 
 .PHONY: demo-down
-demo-down: ## Remove the demos' clusters (on your own cluster: their stores)
-	$(PYTHON) -m demo remove
+demo-down: ## Remove the demos' clusters (CONTEXT=: what the demo has added to this cluster)
+	@$(PYTHON) -m demo remove $(call typed_option,--context,CONTEXT)
 
 ##@ Set up
 
@@ -83,7 +86,7 @@ $(VENV)/.programs: $(VENV_INPUTS)
 ##@ Without a cluster
 
 .PHONY: test
-test: ## Run the checks and the quick tests that need no cluster and no root
+test: ## Run the unit tests, and a store on a real Kafka (at most 8 minutes; no cluster, no root)
 	@$(PIPELINE) test
 
 .PHONY: check
@@ -186,7 +189,7 @@ test-all: ## Run `make test` and `make test-rest`, as CI does (needs root)
 	$(MAKE) --jobs=1 $(if $(filter-out 0,$(KEEP_GOING)),--keep-going) test test-rest
 
 .PHONY: test-rest
-test-rest: ## Run the checks and tests that `make test` leaves out, with the compiled replica (needs root)
+test-rest: ## Run the checks and tests that `make test` leaves out (needs root)
 	@$(PIPELINE) test-rest
 
 .PHONY: test-long

@@ -7,11 +7,16 @@
     python3 -m demo undo            show how a deleted prefix comes back (`make demo-undo`)
     python3 -m demo remove          remove what the demos left
 
+With `--context NAME`, the first and the last command work on that cluster alone, and part one is left out.
+
 The cluster of part two is built during part one. This program uses only the standard library, because it starts before
 there is a virtual environment.
 """
 
+import argparse
+import fcntl
 import os
+import shlex
 import signal
 import subprocess
 import sys
@@ -30,19 +35,19 @@ from demo.cluster_build import (
     ClusterBuild,
     obstacle_to_cluster,
 )
-from demo.cluster_story import CURL, OPERATOR_NAMESPACE, STORE, ClusterStory
+from demo.cluster_story import CURL, STORE, ClusterStory
+from demo.contexts import select_context, suggest_commands
+from demo.image import IMAGE, find_loader
+from demo.installation import MANIFEST, NAMESPACE, OPERATOR_NAMESPACE, STORES, Installation
 from demo.replica_story import NAMES, ReplicaStory
 from demo.replicas import replicas_in_temporary_folder
-from demo.terminal import DemoFailed, Terminal, require_programs
+from demo.terminal import LOGS, DemoFailed, Terminal, require_programs
 from demo.undo_story import UndoStory
 from tools.diagnosis import sections
 from tools.environment import Environment, EnvironmentIncomplete, has_own_cluster, parse_environment
 from tools.testbed_reservation import TestbedInUse, reserve_testbeds
 
-LOGS = Path("build/demo")
 _INSTALL = ("make", ".venv/.programs")
-OWN_NAMESPACE = "sharedlogkv-demo"
-"""On a user's cluster, where the namespace `default` may hold anything."""
 
 
 def show() -> None:
@@ -66,10 +71,7 @@ def show() -> None:
             ReplicaStory(terminal, replicas).tell()
         if obstacle:
             terminal.say("Part two shows the operator on a Kubernetes cluster.")
-            print(
-                f"This machine cannot run one: {obstacle}. To see part two on a cluster of yours, set KUBECONFIG, "
-                "SLKV_KAFKA and IMAGE, as CONTRIBUTING.md describes."
-            )
+            print(f"The demo cannot start a cluster of its own: {obstacle}.\n{suggest_commands('demo')}")
             return
         terminal.say("Part two: the operator on a Kubernetes cluster.")
         if build:
@@ -77,16 +79,58 @@ def show() -> None:
             _run_or_exit([*TESTBED, "sh", sys.executable, "-m", "demo", "cluster"])
         else:
             show_cluster()
-    print_next_steps(own_cluster=own_cluster)
+    print_next_steps(parse_environment(os.environ) if own_cluster else None)
 
 
 def show_cluster() -> None:
     """Show part two on the cluster that the environment names."""
     environment = parse_environment(os.environ)
-    namespace = "default" if environment.testbed else OWN_NAMESPACE
+    namespace = "default" if environment.testbed else NAMESPACE
     with _open_terminal(environment, namespace) as terminal:
-        ClusterStory(terminal, environment, namespace=namespace).tell()
-        scaling_story.ScalingStory(terminal, environment, namespace=namespace).tell()
+        if not environment.testbed:
+            Installation(terminal, environment).create_namespace()
+        _show_operator(terminal, environment, namespace)
+
+
+def show_on_context(context: str, image: str | None) -> None:
+    """Show part two on the named cluster, with a broker of its own. Without `image`, build one and load it."""
+    require_programs("curl")
+    environment = select_context(context, image=image or IMAGE, target="demo")
+    with _lock_checkout():
+        with Terminal({}) as terminal:
+            installation = Installation(terminal, environment)
+            installation.check()
+            loader = None if image else find_loader(terminal, environment)
+            terminal.say(f"The demo runs on {context}. `{_build_removal(context)}` removes what it adds.")
+            installation.start_broker()  # the node pulls its image during the build
+            if loader:
+                loader.build_and_load(terminal)
+        with _open_terminal(environment, NAMESPACE) as terminal:
+            Installation(terminal, environment).await_broker()
+            _show_operator(terminal, environment, NAMESPACE)
+    print_next_steps(environment)
+
+
+def _show_operator(terminal: Terminal, environment: Environment, namespace: str) -> None:
+    Installation(terminal, environment).install_operator()
+    ClusterStory(terminal, environment, namespace=namespace).tell()
+    scaling_story.ScalingStory(terminal, environment, namespace=namespace).tell()
+
+
+@contextmanager
+def _lock_checkout() -> Iterator[None]:
+    """Refuse a second demo on a named cluster, because both would write the same manifests and credentials."""
+    LOGS.mkdir(parents=True, exist_ok=True)
+    with (LOGS / "lock").open("w") as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise DemoFailed("another demo runs in this folder: wait for it, or end it") from None
+        yield
+
+
+def _build_removal(context: str | None) -> str:
+    return f"make demo-down CONTEXT={shlex.quote(context)}" if context else "make demo-down"
 
 
 def show_undo() -> None:
@@ -147,9 +191,9 @@ def _open_terminal(environment: Environment, namespace: str) -> Iterator[Termina
             raise DemoFailed(f"{error} (log: {log})") from error
 
 
-def print_next_steps(*, own_cluster: bool) -> None:
+def print_next_steps(own_cluster: Environment | None) -> None:
     """Print how to use the cluster, and how to remove what the demo left."""
-    kubectl = f"kubectl --namespace {OWN_NAMESPACE}" if own_cluster else "kubectl"
+    kubectl = f"{own_cluster.kubectl} --namespace {NAMESPACE}" if own_cluster else "kubectl"
     lines = [
         "",
         f"The store {STORE} keeps running. Use it:",
@@ -159,45 +203,76 @@ def print_next_steps(*, own_cluster: bool) -> None:
         f"  {kubectl} port-forward service/{STORE} 8080:443 &",
         f"  {CURL} https://localhost:8080/v1/kv/greeting",
         "",
-        "Remove it: make demo-down",
+        f"Remove it: {_build_removal(own_cluster.context if own_cluster else None)}",
     ]
     print("\n".join(lines))
 
 
 def remove() -> None:
     """Remove what the demos left. On a user's cluster, the operator, the topics and the tenant's keys stay."""
-    credentials = (f"{store}.{suffix}" for store in (STORE, scaling_story.STORE) for suffix in ("curlrc", "ca.crt"))
-    for saved in (*credentials, control_plane_story.KUBECONFIG):
-        Path(saved).unlink(missing_ok=True)
     if not has_own_cluster(os.environ):
-        _run_or_exit([*HOSTING_TESTBED, "down"])
-        os.execvp(TESTBED[0], [*TESTBED, "down"])
+        if sys.platform == "linux" and os.geteuid() == 0:
+            _remove_credentials(control_plane_story.KUBECONFIG)
+            _run_or_exit([*HOSTING_TESTBED, "down"])
+            _run_or_exit([*TESTBED, "down"])
+            print("The demos' own clusters are removed. For a cluster of yours: make demo-down CONTEXT=NAME")
+            return
+        raise DemoFailed(f"nothing was removed. {suggest_commands('demo-down')}")
+    _remove_credentials(control_plane_story.KUBECONFIG)
     environment = parse_environment(os.environ)
     with Terminal({"KUBECONFIG": environment.kubeconfig}) as terminal:
-        terminal.run(f"kubectl delete namespace {OWN_NAMESPACE} --ignore-not-found")
+        Installation(terminal, environment).remove_stores()
         if terminal.run_quietly(f"kubectl get namespace {control_plane_story.NAMESPACE} --ignore-not-found"):
             terminal.run(control_plane_story.REMOVE)
     print(
-        f"The topic {OWN_NAMESPACE}.{STORE} and the operator are still there. After `make demo-kubernetes`, so are its "
+        f"The topic {NAMESPACE}.{STORE} and the operator are still there. After `make demo-kubernetes`, so are its "
         f"topic and the namespace {control_plane_story.NAMESPACE}, which has the key that decrypts this topic.\n"
-        f"To remove the operator and every store of this cluster: kubectl delete --filename {cluster_story.MANIFEST}"
+        f"To remove the operator and every store of this cluster: kubectl delete --filename {MANIFEST}"
     )
+
+
+def remove_from_context(context: str) -> None:
+    """Remove what the demo has added to the named cluster."""
+    environment = select_context(context, image=IMAGE, target="demo-down")
+    with _lock_checkout(), Terminal({}) as terminal:
+        installation = Installation(terminal, environment)
+        installation.remove_stores()
+        installation.remove_operator()
+        _remove_credentials()
+    print(f"Nothing else of the demo is on {context}. Images stay cached on the nodes and on this machine.")
+
+
+def _remove_credentials(*others: str) -> None:
+    for saved in (*others, *(f"{store}.{suffix}" for store in STORES for suffix in ("curlrc", "ca.crt"))):
+        Path(saved).unlink(missing_ok=True)
 
 
 def main() -> int:
     """Do what the command line asks, and return the exit status."""
     signal.signal(signal.SIGTERM, _interrupt)
-    argument = sys.argv[1] if len(sys.argv) > 1 else ""
     inner_actions = {"cluster": show_cluster, "control-plane": show_control_plane}
-    action = {**inner_actions, "kubernetes": show_kubernetes, "undo": show_undo, "remove": remove}.get(argument, show)
+    actions = {**inner_actions, "show": show, "kubernetes": show_kubernetes, "undo": show_undo, "remove": remove}
+    parser = argparse.ArgumentParser("demo", description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
+    parser.add_argument("action", nargs="?", choices=actions, default="show")
+    parser.add_argument("--context", help="a context of kubectl")
+    parser.add_argument("--image", help="with --context: an image that the nodes have or can pull")
+    options = parser.parse_args()
     try:
-        action()
+        if options.context is None:
+            actions[options.action]()
+        elif options.action == "show":
+            show_on_context(options.context, options.image)
+        elif options.action == "remove":
+            remove_from_context(options.context)
+        else:
+            raise DemoFailed("this demo takes no CONTEXT; CONTRIBUTING.md says how to use your own cluster and Kafka")
     except (DemoFailed, EnvironmentIncomplete, TestbedInUse) as error:
         print(f"\nThe demo stopped: {error}", file=sys.stderr)
         return 1
     except KeyboardInterrupt:
-        if argument not in inner_actions:  # the outer program prints this message itself
-            print("\nInterrupted. The next run continues with what is built; `make demo-down` removes what it started.")
+        if options.action not in inner_actions:  # the outer program prints this message itself
+            removal = _build_removal(options.context)
+            print(f"\nInterrupted. The next run continues with what is built; `{removal}` removes what it started.")
         return 130
     return 0
 

@@ -3,49 +3,26 @@
 Every step can be repeated on a cluster where an earlier demo ran or was interrupted.
 """
 
-import itertools
 import json
 import re
-from pathlib import Path
+import shlex
 
 from demo.terminal import DemoFailed, Terminal, expect
 from tools.environment import Environment
 
 PROGRAMS = ("kubectl",)
-MANIFEST = "dist/install.yaml"
 EXAMPLE = "examples/first-store.yaml"
 EXAMPLE_KAFKA = "kafka.sharedlogkv-kafka.svc:9092"
-OPERATOR_NAMESPACE = "sharedlogkv-system"
-OPERATOR = "deployment/sharedlogkv"
 STORE = "first-store"
 CURL = f"curl -K {STORE}.curlrc"
 REPLICAS = 3
 KEYS = 100
 
 
-def install_operator(terminal: Terminal, environment: Environment) -> None:
-    """Install the operator, unless the user's cluster has it already."""
-    image = environment.image
-    operator = f"kubectl --namespace {OPERATOR_NAMESPACE}"
-    terminal.say("Install the operator.")
-    is_installed = bool(terminal.run_quietly(f"{operator} get {OPERATOR} --ignore-not-found --output name"))
-    if is_installed and not environment.testbed:
-        terminal.run(f"{operator} get {OPERATOR}")
-        return
-    apply = "kubectl apply --server-side --filename"
-    (listed_image,) = re.findall(r"^ +image: (\S+)$", Path(MANIFEST).read_text(), re.MULTILINE)
-    if image == listed_image:
-        terminal.run(f"{apply} {MANIFEST}")
-    else:
-        terminal.run(f"sed 's|{listed_image}|{image}|' {MANIFEST} | {apply} -")
-    if is_installed:  # its pods may run an earlier build of the same image
-        terminal.run_quietly(f"{operator} rollout restart {OPERATOR}")
-    terminal.run(f"{operator} rollout status {OPERATOR} --timeout=10m")
-
-
-def create_namespace(terminal: Terminal, name: str) -> None:
-    """Create a namespace, unless it exists."""
-    terminal.run_quietly(f"kubectl create namespace {name} --dry-run=client --output yaml | kubectl apply --filename -")
+def build_command(program: str, environment: Environment, namespace: str) -> str:
+    """Return `program` with kubectl's options for the cluster and the namespace."""
+    options = (*environment.kubectl_options, *(() if namespace == "default" else ("--namespace", namespace)))
+    return f"{program} {shlex.join(options)}".rstrip()
 
 
 class ClusterStory:
@@ -60,10 +37,9 @@ class ClusterStory:
     def __init__(self, terminal: Terminal, environment: Environment, *, namespace: str) -> None:
         self._terminal = terminal
         self._environment = environment
-        self._kubectl = "kubectl" if namespace == "default" else f"kubectl --namespace {namespace}"
-        self._namespace = namespace
+        self._kubectl = build_command("kubectl", environment, namespace)
+        self._save_credentials = build_command(f"examples/save-credentials {STORE}", environment, namespace)
         self._ports: dict[str, int] = {}  # local port by pod
-        self._free_ports = itertools.count(8001)  # each port is used once: a forward may outlive its pod by a moment
         self._token = ""
 
     def tell(self) -> None:
@@ -72,7 +48,6 @@ class ClusterStory:
         Raises:
             DemoFailed: The operator or the store did not do what it promises.
         """
-        install_operator(self._terminal, self._environment)
         self._create_store()
         self._put_and_get()
         self._read_own_writes()
@@ -83,8 +58,6 @@ class ClusterStory:
     def _create_store(self) -> None:
         terminal, kubectl = self._terminal, self._kubectl
         terminal.say("Create a store. The operator makes a Kafka topic and a Deployment of three replicas.")
-        if self._namespace != "default":
-            create_namespace(terminal, self._namespace)
         terminal.run(f"cat {EXAMPLE}")
         replace = f"sed 's/{EXAMPLE_KAFKA}/{self._environment.kafka}/' {EXAMPLE}"
         terminal.run(f"{replace} | {kubectl} apply --filename -")
@@ -99,7 +72,7 @@ class ClusterStory:
     def _put_and_get(self) -> None:
         terminal = self._terminal
         terminal.say("The store requires TLS and a token. The operator has put the CA and a token into a Secret.")
-        terminal.run(f"examples/save-credentials {STORE} --namespace {self._namespace}")
+        terminal.run(self._save_credentials)
         first, *others = (self._forward(pod) for pod in self._pods())
         refused = terminal.run(f"curl --cacert {STORE}.ca.crt -si https://localhost:{first}/v1/kv/greeting")
         expect(refused.startswith("HTTP/1.1 401"), "a request without a token is answered with status 401")
@@ -183,9 +156,8 @@ class ClusterStory:
 
     def _forward(self, pod: str) -> int:
         """Forward a local port to a pod, and return the port."""
-        port = self._ports[pod] = next(self._free_ports)
-        self._terminal.start_port_forward(f"{self._kubectl} port-forward pod/{pod} {port}:8080")
-        return port
+        self._ports[pod] = self._terminal.start_port_forward(f"{self._kubectl} port-forward pod/{pod} :8080")
+        return self._ports[pod]
 
 
 def _parse_token(shown: str) -> str:

@@ -3,7 +3,7 @@
 Every step can be repeated on a cluster where an earlier demo ran or was interrupted.
 """
 
-from demo.cluster_story import create_namespace, install_operator
+from demo.installation import Installation
 from demo.terminal import Terminal, expect
 from tools.environment import Environment
 
@@ -32,7 +32,7 @@ class ControlPlaneStory:
         Raises:
             DemoFailed: The control plane did not do what it promises.
         """
-        install_operator(self._terminal, self._environment)
+        Installation(self._terminal, self._environment).install_operator()
         self._create_control_plane()
         self._create_objects()
         self._lose_all_replicas()
@@ -42,7 +42,9 @@ class ControlPlaneStory:
     def _create_control_plane(self) -> None:
         terminal = self._terminal
         terminal.say("Create a control plane for a tenant: a store, an API server and controllers. None has a disk.")
-        create_namespace(terminal, NAMESPACE)
+        terminal.run_quietly(
+            f"kubectl create namespace {NAMESPACE} --dry-run=client --output yaml | kubectl apply --filename -"
+        )
         terminal.run(f"{EXAMPLE}/create-credentials {NAMESPACE}")
         if self._environment.testbed:
             terminal.run(f"{KUBECTL} apply --filename {EXAMPLE}/store.yaml")

@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from demo.cluster_story import EXAMPLE_KAFKA
+from demo.cluster_story import EXAMPLE_KAFKA, build_command
 from demo.load import CONNECTIONS
 from demo.terminal import Terminal, expect
 from tools.environment import Environment
@@ -23,7 +23,6 @@ EXAMPLE = f"demo/{STORE}.yaml"
 LOAD = f"{STORE}-load"
 WAIT_SECONDS = 240
 SAMPLE_SECONDS = 3
-FIRST_PORT = 8011
 MIN_SHARE = 0.25
 """A replica has taken load if it answers this share of the reads."""
 
@@ -34,8 +33,8 @@ class ScalingStory:
     def __init__(self, terminal: Terminal, environment: Environment, *, namespace: str) -> None:
         self._terminal = terminal
         self._environment = environment
-        self._kubectl = "kubectl" if namespace == "default" else f"kubectl --namespace {namespace}"
-        self._namespace = namespace
+        self._kubectl = build_command("kubectl", environment, namespace)
+        self._save_credentials = build_command(f"examples/save-credentials {STORE}", environment, namespace)
 
     def tell(self) -> None:
         """Show everything, and delete the store.
@@ -82,12 +81,10 @@ class ScalingStory:
 
     def _show_reads_until_shared(self) -> None:
         terminal, kubectl = self._terminal, self._kubectl
-        terminal.run_quietly(f"examples/save-credentials {STORE} --namespace {self._namespace}")
+        terminal.run_quietly(self._save_credentials)
         by_age = f"--selector sharedlog.dev/store={STORE} --sort-by .metadata.creationTimestamp"
         pods = terminal.run_quietly(f"{kubectl} get pods {by_age} --output name").split()
-        ports = range(FIRST_PORT, FIRST_PORT + len(pods))
-        for pod, port in zip(pods, ports, strict=True):
-            terminal.start_port_forward(f"{kubectl} port-forward {pod} {port}:9090")
+        ports = [terminal.start_port_forward(f"{kubectl} port-forward {pod} :9090") for pod in pods]
         deadline = time.monotonic() + WAIT_SECONDS
         for before, after in itertools.pairwise(self._sample_loads(ports)):
             old, new = map(_requests_per_second, before, after)
@@ -96,7 +93,7 @@ class ScalingStory:
                 return
             expect(time.monotonic() < deadline, f"the new replica takes reads within {WAIT_SECONDS} s")
 
-    def _sample_loads(self, ports: range) -> Iterator[list[dict[str, float]]]:
+    def _sample_loads(self, ports: list[int]) -> Iterator[list[dict[str, float]]]:
         commands = [f"curl -K {STORE}.curlrc -sSf https://localhost:{port}/status" for port in ports]
         while True:
             yield [json.loads(self._terminal.run_quietly(command))["load"] for command in commands]
@@ -128,7 +125,7 @@ def build_load_pod(image: str, method: str) -> dict[str, Any]:
         "command": ["python", "-c", Path(__file__).with_name("load.py").read_text(), method],
         "envFrom": [{"secretRef": {"name": f"{STORE}-admin"}}],
         "env": [{"name": "SLKV_CA", "valueFrom": {"secretKeyRef": {"name": f"{STORE}-admin", "key": "ca.crt"}}}],
-        "resources": {"requests": {"cpu": "200m", "memory": "64Mi"}, "limits": {"cpu": "1", "memory": "128Mi"}},
+        "resources": {"requests": {"cpu": "100m", "memory": "64Mi"}, "limits": {"cpu": "1", "memory": "128Mi"}},
         "securityContext": {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}},
     }
     spec = {

@@ -10,5 +10,5 @@ spec:
   replicas: 1
   autoscaling: {mode: BuiltIn, minReplicas: 1, maxReplicas: 2}
   resources:
-    requests: {cpu: 200m, memory: 256Mi}
+    requests: {cpu: 100m, memory: 256Mi}
     limits: {cpu: 200m}

@@ -1,6 +1,7 @@
 """A terminal that types for the user: it shows each command, and what the command really prints."""
 
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -11,6 +12,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
+LOGS = Path("build/demo")
 COMMAND_SECONDS = 660
 _LINE_EVERY_SECONDS = 15
 _DRAW_EVERY_SECONDS = 0.5
@@ -50,6 +52,9 @@ class Terminal:
 
     def __init__(self, environ: Mapping[str, str]) -> None:
         self._environ = {**os.environ, **environ}
+        direct = self._environ.get("no_proxy") or self._environ.get("NO_PROXY", "")
+        if direct != "*":  # curl would ask a proxy even for localhost
+            self._environ["no_proxy"] = f"localhost,{direct}".rstrip(",")
         self._background: list[subprocess.Popen[str]] = []
         self._is_interactive = sys.stdout.isatty()
 
@@ -82,11 +87,15 @@ class Terminal:
         return self._run(command, show=True)
 
     def run_quietly(self, command: str) -> str:
-        """Run a command without showing it, and return its output. Raises like `run`."""
+        """Run a command without showing it, and return its standard output. Raises like `run`."""
         return self._run(command, show=False)
 
-    def start_port_forward(self, command: str) -> None:
-        """Show and start a `kubectl port-forward` in the background, and return when it forwards.
+    def succeeds(self, command: str) -> bool:
+        """Run a command without showing anything, and return whether its exit status is 0."""
+        return self._capture(command).returncode == 0
+
+    def start_port_forward(self, command: str) -> int:
+        """Show and start a `kubectl port-forward` in the background, and return its local port when it forwards.
 
         Raises:
             DemoFailed: It ended at once; the message holds its output.
@@ -102,10 +111,13 @@ class Terminal:
         )
         self._background.append(process)
         assert process.stdout
-        line = process.stdout.readline().rstrip("\n")
-        print(line, flush=True)
-        if not line.startswith("Forwarding"):
-            raise DemoFailed(f"`{command}` failed: {line} {process.stdout.read()}")
+        shown = ""
+        for line in process.stdout:
+            print(line, end="", flush=True)
+            if found := re.match(r"Forwarding from \S+:(\d+)", line):
+                return int(found[1])
+            shown += line
+        raise DemoFailed(f"`{command}` failed: {shown.strip()}")
 
     def run_step(self, name: str, command: Sequence[str], *, log: Path, usual_seconds: int) -> None:
         """Run a long command with its output in a file, and show its name, the time spent and the time left.
@@ -152,24 +164,27 @@ class Terminal:
             print(line, flush=True)
 
     def _run(self, command: str, *, show: bool) -> str:
+        done = self._capture(command)
+        if show or done.returncode:
+            for text in filter(None, (done.stdout, done.stderr)):
+                print(text.rstrip("\n"), flush=True)
+        if done.returncode:
+            raise DemoFailed(f"`{command}` ended with exit status {done.returncode}")
+        return done.stdout
+
+    def _capture(self, command: str) -> subprocess.CompletedProcess[str]:
         try:
-            done = subprocess.run(
+            return subprocess.run(
                 ["bash", "-o", "pipefail", "-c", command],
                 env=self._environ,
                 stdin=subprocess.DEVNULL,
-                stdout=subprocess.PIPE,
-                stderr=subprocess.STDOUT,
+                capture_output=True,
                 text=True,
                 timeout=COMMAND_SECONDS,
                 check=False,
             )
         except subprocess.TimeoutExpired as error:
             raise DemoFailed(f"`{command}` took longer than {COMMAND_SECONDS} s") from error
-        if done.stdout and (show or done.returncode):
-            print(done.stdout.rstrip("\n"), flush=True)
-        if done.returncode:
-            raise DemoFailed(f"`{command}` ended with exit status {done.returncode}")
-        return done.stdout
 
 
 def last_line(log: Path) -> str:

@@ -1,5 +1,6 @@
 """Collects objects, events and the ends of logs for the report of a failed test or demo."""
 
+import os
 from collections.abc import Iterator
 
 from tools.commands import CommandFailed, run
@@ -23,11 +24,10 @@ def sections(environment: Environment, *, namespace: str, operator_namespace: st
         "operator pods": (operator_namespace, ("describe", "pods", f"--selector={OPERATOR_SELECTOR}")),
         "operator": (operator_namespace, (*logs, f"--selector={OPERATOR_SELECTOR}")),
     }
+    kubectl, environ = ("kubectl", *environment.kubectl_options), {**os.environ, "KUBECONFIG": environment.kubeconfig}
     for title, (where, words) in asked.items():
         try:
-            text = run(
-                "kubectl", "--kubeconfig", environment.kubeconfig, "--namespace", where, *words, timeout_seconds=20
-            )
+            text = run(*kubectl, "--namespace", where, *words, environ=environ, timeout_seconds=20)
         except CommandFailed as error:
             text = str(error)
         yield f"{title} (namespace {where})", text

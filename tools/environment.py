@@ -4,6 +4,7 @@ The user of a cluster sets `KUBECONFIG` (or `SLKV_KUBECONFIG`) and `SLKV_KAFKA`;
 for its own cluster, and also `TESTBED`. This module checks them, so that a missing one always gives the same message.
 """
 
+import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -20,12 +21,13 @@ class Environment:
     """A cluster and a Kafka to run on.
 
     Attributes:
-        kubeconfig: Path of the file that kubectl and helm use.
+        kubeconfig: Path of the file that kubectl and helm use. With `context`, any value of `KUBECONFIG`, or empty.
         kafka: `host:port[,host:port...]`, as the pods and this process reach it.
         image: The image of both programs, pullable by the nodes or loaded there.
         testbed: The program of the testbed inside which this process runs, for faults; None on another cluster. In a
             testbed, pod addresses and the cluster's DNS names can be reached from here.
         kafka_logs: Where the testbed's brokers log; None on another cluster.
+        context: The context that the user has named for the demo; empty for the current one.
     """
 
     kubeconfig: str
@@ -33,6 +35,17 @@ class Environment:
     image: str
     testbed: str | None = None
     kafka_logs: Path | None = None
+    context: str = ""
+
+    @property
+    def kubectl_options(self) -> tuple[str, ...]:
+        """The options that select the cluster in the kubeconfig."""
+        return ("--context", self.context) if self.context else ()
+
+    @property
+    def kubectl(self) -> str:
+        """The beginning of a shell command for this cluster."""
+        return shlex.join(("kubectl", *self.kubectl_options))
 
 
 def has_own_cluster(environ: Mapping[str, str]) -> bool:

@@ -6,7 +6,7 @@ import pytest
 import yaml
 from confluent_kafka.admin import AdminClient
 
-from demo.cluster_story import install_operator
+from demo.installation import Installation
 from demo.terminal import Terminal
 from tests.support.cluster.backups import back_up_now, describe_folder, give_credentials
 from tests.support.cluster.store import Store
@@ -38,7 +38,7 @@ def test_an_api_server_continues_on_a_store_that_one_manifest_has_restored(
     run(environment.testbed, "load", control_plane_images.API_SERVER)
     monkeypatch.chdir(REPOSITORY)
     with Terminal({}) as terminal:
-        install_operator(terminal, environment)
+        Installation(terminal, environment).install_operator()
     monkeypatch.chdir(tmp_path)  # create-credentials saves the kubeconfig here
     store, folder = Store(cluster, NAMESPACE, "tenant-store", brokers=1), describe_folder(s3, "tenant")
     spec = SPEC | {"backup": {"schedule": "@yearly", "destination": folder}}

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from demo.cluster_story import install_operator
+from demo.installation import Installation
 from demo.terminal import Terminal
 from tests.support.cluster.kubectl import condition_of
 from tests.support.cluster.store import Store
@@ -65,7 +65,7 @@ def test_a_tenant_outlasts_a_new_ca_and_returns_only_on_purpose(environment, clu
         run(environment.testbed, "load", tag)
     monkeypatch.chdir(REPOSITORY)
     with Terminal({}) as terminal:
-        install_operator(terminal, environment)
+        Installation(terminal, environment).install_operator()
     shutil.copytree(EXAMPLE, tmp_path / EXAMPLE)
     monkeypatch.chdir(tmp_path)
     tenant = Tenant(cluster)

@@ -15,7 +15,7 @@ def test_a_command_is_shown_with_its_output(capfd: pytest.CaptureFixture[str]) -
 
 def test_a_question_of_the_demo_itself_is_not_shown(capfd: pytest.CaptureFixture[str]) -> None:
     with Terminal({}) as terminal:
-        assert terminal.run_quietly("echo hidden") == "hidden\n"
+        assert terminal.run_quietly("echo hidden; echo warning >&2") == "hidden\n"
     assert capfd.readouterr().out == ""
 
 
@@ -27,7 +27,8 @@ def test_a_failure_anywhere_in_a_command_stops_the_demo(command: str) -> None:
 
 def test_a_forward_ends_with_the_terminal(tmp_path: Path) -> None:
     with Terminal({}) as terminal:
-        terminal.start_port_forward(f"bash -c 'echo Forwarding; echo $$ > {tmp_path}/pid; exec sleep 60'")
+        script = f"echo Warning; echo Forwarding from 127.0.0.1:4711; echo $$ > {tmp_path}/pid; exec sleep 60"
+        assert terminal.start_port_forward(f"bash -c '{script}'") == 4711
         assert terminal.run_quietly(f"until [ -s {tmp_path}/pid ]; do :; done; kill -0 $(cat {tmp_path}/pid)") == ""
     with Terminal({}) as terminal, pytest.raises(DemoFailed):
         terminal.run_quietly(f"kill -0 $(cat {tmp_path}/pid)")
