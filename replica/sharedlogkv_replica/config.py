@@ -10,7 +10,7 @@ import os
 import re
 import socket
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
@@ -364,6 +364,9 @@ class Config:
         "true", parse_boolean, "whether the login may use the default credentials of AWS or Google: true or false"
     )
 
+    explicit_fields: frozenset[str] = field(default=frozenset(), compare=False)
+    """The fields that a flag or a variable has set."""
+
     def _choose_cloud(self) -> AwsIam | Google | None:
         aws = AwsIam(self.kafka_aws_region, self.kafka_aws_role_arn)
         google = Google(self.kafka_google_workload_identity_provider, self.kafka_google_service_account_email)
@@ -500,7 +503,8 @@ def parse_config(arguments: Sequence[str], environment: Mapping[str, str]) -> Co
     problems.extend(_find_second_logins(values))
     if problems:
         raise ConfigError("\n".join(problems))
-    config = Config(**values)
+    explicit_fields = frozenset(setting.field for setting in SETTINGS if setting.find_text(given, environment))
+    config = Config(**values, explicit_fields=explicit_fields)
     if contradictions := list(config.kafka_security.contradictions()):
         raise ConfigError("\n".join(contradictions))
     return config

@@ -50,6 +50,11 @@ def run(arguments: Sequence[str], environment: Mapping[str, str]) -> int:
         return 2
     if config.access_file is None:
         logger.warning("everyone who reaches this replica may read and write all keys; set --access-file")
+    if "write_mode" not in config.explicit_fields:
+        logger.warning(
+            "the write mode defaults to Leaderless, which has no conditional writes, transactions, leases or undo; "
+            "give all replicas of the store the same --write-mode, usually Leader (docs/standalone.md)"
+        )
     for deprecated, successor in settings.replaced.items():
         legacy.warn_once(deprecated, successor)
     if unknown := find_unknown_variables(settings.environment):

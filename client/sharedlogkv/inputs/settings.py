@@ -43,6 +43,10 @@ class Setting:
         """Name of the command-line flag."""
         return "--" + self.field.replace("_", "-")
 
+    def find_text(self, flags: Mapping[str, str | None], environment: Mapping[str, str]) -> str | None:
+        """Return the text of the flag, or else of the variable; None if neither is set."""
+        return flags[self.field] or environment.get(self.variable) or None
+
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Problem:
@@ -63,7 +67,8 @@ def declare(default: str | None, parse: Callable[[str], _Value], text: str, *, d
 
 def list_settings(config: type, *, prefix: str) -> tuple[Setting, ...]:
     """Return the settings that a dataclass declares. The names of their variables begin with `prefix`."""
-    return tuple(Setting(each.name, prefix + each.name.upper(), **each.metadata) for each in dataclasses.fields(config))
+    declared = (each for each in dataclasses.fields(config) if each.metadata)
+    return tuple(Setting(each.name, prefix + each.name.upper(), **each.metadata) for each in declared)
 
 
 def in_range(parse: Callable[[str], _Number], *, minimum: float, maximum: float = math.inf) -> Callable[[str], _Number]:
@@ -92,7 +97,7 @@ def parse_settings(
     """
     values, problems = {}, []
     for setting in settings:
-        text = flags[setting.field] or environment.get(setting.variable) or setting.default
+        text = setting.find_text(flags, environment) or setting.default
         if text is None:
             problems.append(Problem(setting))
             continue

@@ -82,7 +82,7 @@ def test_saved_files_load_and_the_parts_without_effect_get_one_warning_each(tmp_
     files |= {"access": '{"open": true, "limit": {}}', "peer-secret": "short"}
     for name, text in files.items():
         (tmp_path / name).write_bytes(PEM_FORMS["UTF-16"](text))
-    with running(*(f"--{name}-file={tmp_path / name}" for name in files)) as replica:
+    with running("--write-mode=Leaderless", *(f"--{name}-file={tmp_path / name}" for name in files)) as replica:
         secret, access = [line for line in replica.lines if line["level"] == "WARNING"]
     assert f"{tmp_path}/peer-secret has 5 bytes" in secret["detail"]
     assert (access["file"], access["parts"]) == (f"{tmp_path}/access", ["the member $.limit is unknown"])

@@ -5,7 +5,6 @@ import signal
 import subprocess
 import sys
 import threading
-import time
 import urllib.error
 import urllib.request
 from collections.abc import Callable
@@ -13,19 +12,18 @@ from collections.abc import Callable
 import pytest
 
 from tests.support.replica.process import ENVIRONMENT, running
+from tests.support.waiting import HANG_SECONDS, wait_until
 from tools.replica_program import is_compiled, replica_program
 
 
 def wait_for(condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + 10
-    while not condition():
-        assert time.monotonic() < deadline, "not within 10 s"
+    wait_until(condition, what=str(condition), timeout_seconds=HANG_SECONDS, every_seconds=0.001)
 
 
 def put(port: int, key: str) -> int:
     request = urllib.request.Request(f"http://127.0.0.1:{port}/v1/kv/{key}", data=b"v", method="PUT")
     try:
-        with urllib.request.urlopen(request, timeout=5) as answer:
+        with urllib.request.urlopen(request, timeout=HANG_SECONDS) as answer:
             return int(answer.status)
     except urllib.error.HTTPError as error:
         with error:
@@ -36,6 +34,17 @@ def test_a_variable_of_a_newer_version_is_logged_as_a_warning_and_ignored() -> N
     with running(variables={"SLKV_REPLICA_NEWER_SETTING": "a value"}) as replica:
         warnings = [line for line in replica.lines if line["level"] == "WARNING" and "variables" in line]
     assert [line["variables"] for line in warnings] == [["SLKV_REPLICA_NEWER_SETTING"]]
+
+
+@pytest.mark.parametrize(
+    ("flags", "variable", "levels"),
+    [((), "", ["WARNING"]), (("--write-mode=Leaderless",), "", []), ((), "Leaderless", [])],
+    ids=["default", "flag", "variable"],
+)
+def test_only_a_write_mode_that_nobody_chose_gets_a_warning(flags, variable, levels) -> None:
+    with running(*flags, variables={"SLKV_REPLICA_WRITE_MODE": variable}) as replica:
+        assert json.loads(replica.get("/status", admin=True)[1])["writeMode"] == "Leaderless"
+    assert [line["level"] for line in replica.lines if "--write-mode" in str(line["message"])] == levels
 
 
 def test_it_serves_and_tells_its_readiness() -> None:
@@ -68,16 +77,16 @@ def test_after_a_signal_every_request_is_served_until_a_second_signal_ends_the_r
         served_while_ready = len(answers)
         wait_for(lambda: len(answers) > served_while_ready + 20)
         routed_elsewhere.set()
-        client.join(timeout=10)
+        client.join(timeout=HANG_SECONDS)
         assert set(answers) == {204}
         replica.process.send_signal(number)
-        assert replica.process.wait(timeout=10) == 0
+        assert replica.process.wait(timeout=HANG_SECONDS) == 0
 
 
 def test_after_a_signal_the_replica_ends_when_the_drain_time_is_over() -> None:
     with running("--drain-seconds", "0.1") as replica:
         replica.process.send_signal(signal.SIGTERM)
-        assert replica.process.wait(timeout=10) == 0
+        assert replica.process.wait(timeout=HANG_SECONDS) == 0
 
 
 def test_a_configuration_that_can_t_be_used_ends_it_with_status_2_and_every_reason() -> None:
