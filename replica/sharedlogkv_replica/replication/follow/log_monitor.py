@@ -20,7 +20,10 @@ logger = logging.getLogger(__name__)
 CHECK_SECONDS: Final = 3.0
 IDLE_CHECK_SECONDS: Final = 10.0
 
-RESCUE_ADVICE: Final = "run `kubectl slkv rescue`, or save the store with `slkv backup --consistency eventual`"
+RESCUE_ADVICE: Final = (
+    "run `kubectl slkv rescue` (without the operator: stop the writes, run `slkv backup --consistency eventual`, "
+    "and `slkv restore` into a Leader store with a new topic)"
+)
 
 
 class LogMonitor:

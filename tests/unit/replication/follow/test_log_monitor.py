@@ -35,6 +35,7 @@ async def test_a_running_replica_keeps_the_keys_of_a_lost_beginning_and_a_new_on
         assert running.store.get(b"key") is not None
     async with owned_replica(broker, "prod", write_mode=write_mode) as new:
         message = new.warnings()["BeginningLost"]
+        assert all(command in message for command in ("kubectl slkv rescue", "slkv backup", "slkv restore"))
         assert f"begins at offset {broker.begin} instead of 0" in message
         assert "this replica lacks their keys" in message
         assert build_status(new)["warnings"] == [{"reason": "BeginningLost", "message": message}]
