@@ -10,4 +10,6 @@ spec:
     # With three brokers or more, delete this section. The defaults then keep three copies of the data.
     replicationFactor: 1
     minInSyncReplicas: 1
+  history:
+    retentionSeconds: 1d  # how far back `slkv undo` reaches
   replicas: 3
