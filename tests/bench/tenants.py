@@ -31,8 +31,9 @@ def measure(site):
         measure_p99_ms()
         for _ in range(PAIRS):
             calm_ms.append(measure_p99_ms())
-            with store.noisy.flooding() as calls:
+            with store.noisy.flooding() as count_outcomes:
                 flooded_ms.append(measure_p99_ms())
+                calls = count_outcomes()
     yield Figure(
         name="kubernetes-tenants-write",
         title=f"p99 of {RATE} writes a second, while another tenant floods the store",

@@ -6,6 +6,7 @@ import json
 import subprocess
 import urllib.error
 import urllib.request
+from collections import Counter
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from typing import Final
@@ -65,17 +66,22 @@ class Tenant:
 
     @contextmanager
     def flooding(self):
-        """Fill the quota, and flood the store during the block. Afterwards the yielded dict has the calls' outcomes."""
+        """Fill the quota, and flood the store during the block. Yield a function that counts the outcomes so far."""
         # One value of an earlier flood makes room for the namespace of this one.
         assert "error" not in self.call_on_folder("kv/deleterange", f"{self.prefix}/flood/{next(self._floods)}")
         where = f"-etcd-servers={','.join(self._urls)}", f"-etcd-credentials={self._secret}"
         flags = *self.api_server.build_load_flags(), *where, f"-etcd-prefix={self.prefix}"
-        command, counts = [*self._launcher, programs.LOAD, *flags, "flood"], {}
+        command = [*self._launcher, programs.LOAD, *flags, "flood"]
+
+        def count_outcomes():
+            print(file=flood.stdin, flush=True)
+            return Counter(json.loads(flood.stdout.readline()))
+
         with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as flood:
             try:
                 assert flood.stdout.readline() == "full\n", "the flood has failed"
-                yield counts
-                counts |= json.loads(flood.communicate(timeout=60)[0])
+                yield count_outcomes
+                assert flood.poll() is None, "the flood has failed"
             finally:
                 flood.kill()
 

@@ -2,6 +2,7 @@
 
 import os
 import sys
+from collections import Counter
 from contextlib import closing
 from pathlib import Path
 
@@ -17,16 +18,21 @@ from tools.replica_program import replica_program
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
 DENIED = "etcdserver: permission denied"
+FLOOD = Counter(
+    ["create full", "put full", "small rewrite ok", "large rewrite ok", "list ok"] + 200 * ["watch response"]
+)
+"""The least outcomes of a flood. Its watches share the tenant's read limit, so their responses count together."""
+OWN_SESSION = ("setsid", "setpriv", "--pdeathsig", "KILL")
+"""Linux shares the processors among sessions. Like a pod, a program then loses no share to the flood's own threads."""
 
 
 @pytest.fixture(scope="module")
 def store(tmp_path_factory):
     """The history is so small that the flood soon replaces all of it."""
     folder, python = tmp_path_factory.mktemp("tenants"), Path(sys.executable)
-    site = Site(
-        parse_kafka(os.environ), python=python, program=replica_program(), baseline=None, folder=folder, say=print
-    )
-    with closing(site), run_shared_store(site, copies=1, options=["--history-bytes=32Mi"]) as store:
+    program, options = (*OWN_SESSION, *replica_program()), ["--history-bytes=32Mi"]
+    site = Site(parse_kafka(os.environ), python=python, program=program, baseline=None, folder=folder, say=print)
+    with closing(site), run_shared_store(site, copies=1, options=options, noisy_launcher=OWN_SESSION) as store:
         yield store
 
 
@@ -42,7 +48,7 @@ def test_a_tenant_neither_reads_nor_changes_the_keys_of_the_other(store):
 def test_a_full_tenant_that_floods_the_store_costs_the_other_no_write_and_no_watch(store, monkeypatch):
     monkeypatch.setenv("KUBECONFIG", str(store.quiet.api_server.kubeconfig))
     replicas = store.group.replicas
-    with churning(store.quiet.api_server, writes_per_second=50) as churn, store.noisy.flooding() as flood:
+    with churning(store.quiet.api_server, writes_per_second=50) as churn, store.noisy.flooding() as count_outcomes:
         revision = replicas[0].status()["store"]["revision"]
         wait_until(
             lambda: all(replica.status()["store"]["oldestRevision"] > revision for replica in replicas),
@@ -50,6 +56,12 @@ def test_a_full_tenant_that_floods_the_store_costs_the_other_no_write_and_no_wat
             timeout_seconds=300,
             every_seconds=1,
         )
+
+        def has_flooded():
+            assert not FLOOD - count_outcomes()
+            return True
+
+        wait_until(has_flooded, what="each kind of call of the flood", timeout_seconds=300, every_seconds=1)
         churn.await_writes()
         assert churn.count_failed_writes() == 0
         for replica in replicas:  # a watch needs the history only when it resumes
@@ -62,5 +74,4 @@ def test_a_full_tenant_that_floods_the_store_costs_the_other_no_write_and_no_wat
             noisy, quiet = status["quotas"]
             assert 0.99 * QUOTA_BYTES["noisy"] < noisy["usedBytes"] <= QUOTA_BYTES["noisy"] + 16 * 600  # reserve leases
             assert (quiet["prefix"], status["warnings"]) == ("/quiet/", [])
-    print(flood)
-    assert flood.keys() >= {"create full", "put full", "small rewrite ok", "large rewrite ok", "list ok", "watch ok"}
+        print(count_outcomes())

@@ -1,11 +1,12 @@
 package main
 
 import (
+	"bufio"
 	"context"
 	"crypto/tls"
+	"encoding/json"
 	"flag"
 	"fmt"
-	"io"
 	"log"
 	"os"
 	"strings"
@@ -42,7 +43,8 @@ type flooder struct {
 }
 
 // flood fills the tenant's quota, and prints "full". Then it sends requests without a pause, through the API server
-// and with the API server's credentials. The store takes the rewrites, because they add no bytes.
+// and with the API server's credentials. The store takes the rewrites, because they add no bytes. For each line of
+// input, it prints the counts so far.
 func flood(client core.CoreV1Interface) any {
 	files := transport.TLSInfo{
 		TrustedCAFile: *etcdFolder + "/ca.crt", CertFile: *etcdFolder + "/tls.crt", KeyFile: *etcdFolder + "/tls.key",
@@ -79,11 +81,17 @@ func flood(client core.CoreV1Interface) any {
 		for range eventsPerWatch {
 			if response := <-events; response.Err() != nil {
 				return response.Err()
+			} else if len(response.Events) > 0 {
+				f.count("watch response")
 			}
 		}
 		return ctx.Err()
 	})
-	must(io.Copy(io.Discard, os.Stdin))
+	for input := bufio.NewScanner(os.Stdin); input.Scan(); {
+		f.mutex.Lock()
+		fmt.Println(string(must(json.Marshal(f.counts))))
+		f.mutex.Unlock()
+	}
 	f.mutex.Lock() // it stays locked, so that the counts no longer change
 	return f.counts
 }
@@ -116,12 +124,16 @@ func (f *flooder) repeat(kind string, goroutines int, call func(context.Context)
 				} else if err != nil {
 					outcome = "failed"
 				}
-				f.mutex.Lock()
-				f.counts[kind+" "+outcome]++
-				f.mutex.Unlock()
+				f.count(kind + " " + outcome)
 			}
 		}()
 	}
+}
+
+func (f *flooder) count(outcome string) {
+	f.mutex.Lock()
+	defer f.mutex.Unlock()
+	f.counts[outcome]++
 }
 
 // isFull looks at the text, because an API server passes on only this.
