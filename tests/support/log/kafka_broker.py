@@ -87,6 +87,7 @@ class Broker:
             return kafka.STARTED in os.pread(log, os.fstat(log).st_size, begin)
 
         wait_for("the Kafka broker to start", started, timeout_seconds=START_SECONDS)
+        _await_transaction_coordinator(self.address())
 
     def stop(self, how: signal.Signals) -> None:
         """Send the signal, and wait until the process has ended."""
@@ -171,7 +172,6 @@ def main() -> int:
             fetch_kafka()
             return 0
         with broker() as address:
-            _await_transaction_coordinator(address)
             process = subprocess.Popen(sys.argv[1:], env={**os.environ, "SLKV_KAFKA": address})
             # The terminal sends Ctrl-C to both processes; `kill` reaches this one only.
             signal.signal(signal.SIGINT, signal.SIG_IGN)

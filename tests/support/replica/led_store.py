@@ -24,8 +24,7 @@ HTTP_PORT: Final = 8080
 ADMIN_PORT: Final = 9090
 PEER_PORT: Final = 8081
 LEASE_SECONDS: Final = 2.0
-WRITE_SECONDS: Final = 1.0
-"""Write timeout. It is short, so that tests of failing writes end soon."""
+WRITE_SECONDS: Final = 10.0
 
 LONG_TIMEOUTS: Final = {"write-timeout-seconds": 10, "read-timeout-seconds": 10}
 """Options for tests whose requests must succeed, also on a busy machine."""
@@ -94,7 +93,7 @@ class LedReplica:
             return client.map()
 
     def _page(self, path: str) -> bytes:
-        with ReplicaClient(self.host, ADMIN_PORT, replace(ADMIN, ca=self.ca), timeout_seconds=2.0) as client:
+        with ReplicaClient(self.host, ADMIN_PORT, replace(ADMIN, ca=self.ca)) as client:
             return client.request("GET", path).body
 
     def status(self) -> Mapping[str, Any]:

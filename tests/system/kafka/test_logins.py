@@ -142,6 +142,7 @@ def replicas(site: LoginSite, pace: Pace) -> Iterator[list[Replica]]:
                 host = "127." + ".".join(str(1 + secrets.randbelow(254)) for _ in range(3))
                 own = [f"--name={host}", f"--host={host}", f"--peer-address={host}"]
                 replicas.append(Replica(site, name, host, stack.enter_context(site.run(name, words + own, login))))
+            replicas[-1].read_status()  # waits for the start, so that no deadline covers the starts of all stores
         for_each(replicas, Replica.await_service)
         yield replicas
 
@@ -264,8 +265,10 @@ def test_no_request_fails_while_tokens_expire(site: LoginSite, replicas: list[Re
 
     def use(replica: Replica) -> None:
         while time.time() < end:
+            began = time.monotonic()
             replica.write_and_read()
-            time.sleep(0.1)
+            # A slow machine gets fewer requests. Otherwise they starve the token services, which run in this process.
+            time.sleep(min(max(0.1, 3 * (time.monotonic() - began)), pace.lifetime_seconds / 10))
         replica.write_and_read()
         replica.read_status()
 
