@@ -18,7 +18,7 @@ def render() -> str:
     """Return the page."""
     return format_page(
         "# The replica",
-        "`sharedlogkv-replica --log kafka://localhost:9092/my-topic` runs a replica without the operator. It builds "
+        "`sharedlogkv-replica` runs a replica, also without the operator (docs/standalone.md). It builds "
         "a *map* of all keys from its *log*, and serves the HTTP API on its *data port* (`--http-port`).",
         "## Settings",
         "An option overrides its variable, and values may have units (docs/limits.md#durations-sizes-and-addresses). "
