@@ -150,7 +150,7 @@ def latency_note(p50_ms: float, p99_ms: float) -> str:
 
 def longest_note(seconds: Sequence[float]) -> str:
     """Describe the longest of several pauses for the table."""
-    return f"longest {max(seconds):.2g} s" if max(seconds) < 1 else f"longest {max(seconds):.1f} s"
+    return f"longest {_number(max(seconds))} s"
 
 
 def _cell(text: str, note: str) -> str:

@@ -4,11 +4,13 @@ A value is the median of a side's runs. A side is better only if it was better i
 """
 
 import functools
+import itertools
 import json
 import statistics
 import textwrap
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from decimal import Decimal
 from typing import Any, Final
 
 from tools.generate.markdown import format_table
@@ -30,7 +32,7 @@ class Row:
 
     Attributes:
         figure: Its name in the results.
-        label: Describes it without the table's heading, because the README's sentence quotes it.
+        label: Describes it without the table's heading, because the README quotes it.
     """
 
     figure: str
@@ -81,7 +83,7 @@ SECTIONS: Final[Mapping[str, Sequence[Row]]] = {
         Row("memory", "memory of a server with a million keys"),
         Row("bytes-per-key", "memory of one key"),
         Row("peer-start", "start with a million keys beside running servers"),
-        Row("start-alone", "start with a million keys alone"),
+        Row("start-alone", "cold start with a million keys"),
     ),
     "kubernetes": (
         Row("kubernetes-create", "Kubernetes objects created by 64 clients"),
@@ -105,7 +107,7 @@ _ENCRYPTION: Final = (
     Row("encrypted-http-put", "CPU time of a PUT"),
     Row("encrypted-etcd-put", "CPU time of a put over etcd's API"),
     Row("encrypted-http-get", "CPU time of a GET"),
-    Row("encrypted-start", "start with a million keys alone"),
+    Row("encrypted-start", "cold start with a million keys"),
 )
 """The peer of these figures is a plain store, so they do not count as comparisons with etcd."""
 TABLES: Final = {**SECTIONS, "encryption": _ENCRYPTION}
@@ -123,6 +125,22 @@ HEADLINE: Final = (
     *("failover-crash", "failover-freeze", "broker-loss"),
     *("memory", "peer-start"),
 )
+KINDS: Final = {
+    "writes of a single client": ("put-3-1", "put-3-flush-1", "put-1-1"),
+    "writes of many clients": ("put-3-1000", "put-3-64", "put-3-flush-1000", "put-1-1000"),
+    "writes across zones": ("zones-put-1", "zones-put-leader", "zones-put-spread"),
+    "reads": ("range-3-1000", "range-3-1", "range-linearizable-cpu", "range-serializable-cpu"),
+    "delay of a single watcher": ("watch-sent", "watch-acknowledged"),
+    "serving 1,000 watchers": ("fan-out-p50", "fan-out-p99", "fan-out-cpu"),
+    "pause when the leader hands over or freezes": ("failover-stop", "failover-freeze"),
+    "memory": ("memory", "bytes-per-key"),
+    "writes of Kubernetes": (
+        *("kubernetes-create", "kubernetes-write-p50", "kubernetes-write-p99"),
+        *("kubernetes-light-write-p50", "kubernetes-light-write-p99"),
+    ),
+}
+"""If etcd wins several figures of one kind, they share a line in the README."""
+_KIND_OF: Final = {name: kind for kind, names in KINDS.items() for name in names}
 
 
 def find_better_side(figure: Document) -> str:
@@ -144,7 +162,7 @@ def format_section(name: str, results: Document) -> str:
             label,
             _format_side(figure, "our"),
             _format_side(figure, "peer"),
-            _format_ratio(figure, _format_small),
+            _format_ratio(figure, _format_factor),
             find_better_side(figure),
         )
         for label, figure in found
@@ -184,7 +202,7 @@ def format_floor(results: Document) -> str:
 
 
 def format_headline(results: Document) -> str:
-    """Return the README's table, and a sentence with all rows of the page in which etcd is better."""
+    """Return the README's table, and a list that covers all rows of the page in which etcd is better."""
     figures = results["figures"]
     rows = []
     for name in (name for name in HEADLINE if name in figures):
@@ -192,21 +210,42 @@ def format_headline(results: Document) -> str:
         etcd = _format_median(figure, "peer") if figure["peer_runs"] else "needs no broker"
         better = find_better_side(figure) if figure["peer_runs"] else ""
         rows.append((_ROWS[name].label, _format_median(figure, "our"), etcd, better))
+    return f"{format_table(('', _OURS, _ETCD, 'Better'), rows)}\n\n{_format_losses(figures)}"
+
+
+def _format_losses(figures: Document) -> str:
+    """Return the number of comparisons that etcd wins, and a line with its lead for each kind."""
     compared = [name for name in _ROWS if name in figures and figures[name]["peer_runs"]]
-    lost = [_ROWS[name].label for name in compared if find_better_side(figures[name]) == _ETCD]
+    lost = [name for name in compared if find_better_side(figures[name]) == _ETCD]
     sentence = f"etcd is better in {len(lost)} of the [{len(compared)} comparisons](docs/performance.md)"
-    sentence += f": {'; '.join(lost)}." if lost else "."
-    return f"{format_table(('', _OURS, _ETCD, 'Better'), rows)}\n\n{_wrap(sentence)}"
+    groups: dict[str, list[str]] = {}
+    for name in lost:
+        groups.setdefault(_KIND_OF.get(name, name), []).append(name)
+    lines = [
+        f"- {kind if len(names) > 1 else _ROWS[names[0]].label}{_format_lead([figures[name] for name in names])}"
+        for kind, names in groups.items()
+    ]
+    return "\n".join([f"{sentence}, by these factors:", "", *lines]) if lost else f"{sentence}."
+
+
+def _format_lead(figures: Sequence[Document]) -> str:
+    """Return the range of the winner's factors after a colon. A figure without ratios has no factor."""
+    medians = [statistics.median(ratios) for ratios in map(_list_ratios, figures) if ratios]
+    if not (factors := [max(median, 1 / median) for median in medians]):
+        return ""
+    least, most = _format_factor(min(factors)), _format_factor(max(factors))
+    return f": **{least}**" if least == most else f": **{least} to {most}**"
 
 
 def format_conditions(results: Document) -> str:
     """Return the sentences that say when, where and what was measured."""
     text = "All figures are from {date}, on a machine with {machine}. The programs were {versions}, and the compiled "
-    text += "replica. The product's code had the digest `{product}`."
-    text = text.format(**results["conditions"])
+    text = f"{text}replica.".format(**results["conditions"])
     for table, conditions in results.get("table_conditions", {}).items():
-        if other := [f"{name} `{value}`" for name, value in conditions.items() if value != results["conditions"][name]]:
-            text += f" The table on {table} has its own run: {', '.join(other)}."
+        other = [
+            conditions[key] for key in ("date", "machine", "versions") if conditions[key] != results["conditions"][key]
+        ]
+        text += f" The table on {table} is from another run" + (f": {'; '.join(other)}." if other else ".")
     if results["failed"]:
         text += f" These measurements failed, so some of their rows are missing: {', '.join(results['failed'])}."
     return _wrap(text)
@@ -222,23 +261,46 @@ def _format_side(figure: Document, side: str) -> str:
 
 
 def _format_median(figure: Document, side: str) -> str:
-    """Return the median with three significant digits, or two below 10, and its unit."""
-    value, unit = statistics.median(figure[f"{side}_runs"]), figure["unit"]
-    number = f"{float(f'{value:.3g}'):,.0f}" if abs(value) >= 9.95 else _format_small(value)
+    """Return the median and its unit. If a side is better, the number has enough digits to show that."""
+    extra_digits = 0
+    if figure["peer_runs"] and find_better_side(figure) != _NO_WINNER:
+        extra_digits = _count_extra_digits(
+            statistics.median(figure["our_runs"]), statistics.median(figure["peer_runs"])
+        )
+    number, unit = _format_number(statistics.median(figure[f"{side}_runs"]), extra_digits), figure["unit"]
     return number + unit if unit.startswith("/") else f"{number} {unit}".strip()
 
 
 def _format_ratio(figure: Document, format_number: Callable[[float], str]) -> str:
     """Return the median and the range of our value divided by the peer's; nothing if a value is not positive."""
-    if min(*figure["our_runs"], *figure["peer_runs"]) <= 0:
+    if not (ratios := _list_ratios(figure)):
         return ""
-    ratios = [our / peer for our, peer in zip(figure["our_runs"], figure["peer_runs"], strict=True)]
     median, least, most = (format_number(select(ratios)) for select in (statistics.median, min, max))
     return median if least == most else f"{median} ({least} to {most})"
 
 
-def _format_small(value: float) -> str:
-    return f"{value:.1f}" if abs(value) >= 0.995 else f"{value:#.2g}" if value else "0"
+def _list_ratios(figure: Document) -> list[float]:
+    if min(*figure["our_runs"], *figure["peer_runs"]) <= 0:
+        return []
+    return [our / peer for our, peer in zip(figure["our_runs"], figure["peer_runs"], strict=True)]
+
+
+def _format_factor(factor: float) -> str:
+    """Return a factor with enough digits to tell it from 1."""
+    return _format_number(factor, _count_extra_digits(factor, 1))
+
+
+def _count_extra_digits(first: float, second: float) -> int:
+    """Return the number of further digits with which unequal values look unequal."""
+    if first == second:
+        return 0
+    return next(extra for extra in itertools.count() if _format_number(first, extra) != _format_number(second, extra))
+
+
+def _format_number(value: float, extra_digits: int) -> str:
+    """Return a value with two significant digits, or three from 100 on, plus `extra_digits`."""
+    digits = (3 if abs(value) >= 99.5 else 2) + extra_digits
+    return f"{Decimal(f'{value:.{digits - 1}e}'):,f}" if value else "0"
 
 
 def _fill(format_block: Callable[[Document], str]) -> str:

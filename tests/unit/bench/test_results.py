@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from tests.bench.__main__ import main
 from tests.bench.errors import BenchError
 from tests.bench.figures import compare_sides, summarize_runs
 from tests.bench.results import Results
@@ -72,10 +73,57 @@ def test_the_headline_also_names_the_rows_that_etcd_wins_outside_its_table(tmp_p
         compare("start-alone", "s", (1, 2)),
         summarize_runs([9.0], name="broker-loss", title="", unit="s"),
     )
-    table, sentence = performance.format_headline(results).split("\n\n")
-    assert ("alone" in table, "| 9.0 s | needs no broker |" in table) == (False, True)
+    table, sentence, losses = performance.format_headline(results).split("\n\n")
+    assert ("cold" in table, "| 9.0 s | needs no broker |" in table) == (False, True)
     assert sentence.startswith("etcd is better in 1 of the [2 comparisons]")
-    assert sentence.endswith(": start with a million keys alone.")
+    assert losses == "- cold start with a million keys: **2.0**"
+
+
+def test_the_headline_groups_lost_rows_by_kind_with_the_range_of_their_factors(tmp_path):
+    results = publish(
+        tmp_path,
+        compare("put-3-1", "/s", (300, 100)),
+        compare("put-1-1", "/s", (104, 100)),
+        compare("put-3-flush-1", "/s", (100, 900)),
+        compare("watch-acknowledged", "ms", (-1, 1)),
+        compare("failover-stop", "s", (2, 1)),
+        compare("failover-freeze", "s", (2, 3)),
+    )
+    assert performance.format_headline(results).split("\n\n")[-1].splitlines() == [
+        "- writes of a single client: **1.04 to 3.0**",
+        "- median time from a put's acknowledgement to 1 watcher",
+        "- pause when the leader freezes: **1.5**",
+    ]
+    assert {name for names in performance.KINDS.values() for name in names} <= set(performance.FIGURES)
+
+
+@pytest.mark.parametrize(
+    ("etcd", "ours", "cells", "ratio"),
+    [
+        (1.46, 1.52, "1.52 s | 1.46 s", "1.04"),
+        (9.96, 10.2, "10.2 s | 9.96 s", "1.02"),
+        (10_801, 10_803, "10,803 s | 10,801 s", "1.0002"),
+    ],
+)
+def test_a_row_with_a_winner_shows_different_figures(tmp_path, etcd, ours, cells, ratio):
+    results = publish(tmp_path, compare("failover-freeze", "s", (etcd, ours)))
+    assert f"| {cells} | etcd |" in performance.format_headline(results)
+    assert f"| {cells} | {ratio} | etcd |" in performance.format_section("leader", results)
+
+
+def test_publishing_a_whole_run_replaces_every_figure_and_the_notes_on_other_runs(tmp_path, monkeypatch):
+    publish(tmp_path, *(compare(name, "s", (7, 7)) for name in performance.FIGURES))
+    monkeypatch.setattr(performance, "RESULTS", tmp_path / "published")
+    performance.RESULTS.write_text(json.dumps({"table_conditions": {"encryption": CONDITIONS}, "figures": {}}))
+    monkeypatch.setattr("sys.argv", ["bench", "publish", "--results", str(tmp_path / "results")])
+    assert main() == 0
+    blocks = {name: fill() for name, fill in performance.BLOCKS.items()}
+    assert "another run" not in blocks.pop("conditions")
+    assert [name for name, text in blocks.items() if "| 7.0 s |" not in text] == []
+
+
+def test_the_published_results_have_every_figure():
+    assert list(json.loads(performance.RESULTS.read_text())["figures"]) == list(performance.FIGURES)
 
 
 def test_the_floor_stands_beside_both_puts_and_is_no_further_comparison(tmp_path):
@@ -87,7 +135,7 @@ def test_the_floor_stands_beside_both_puts_and_is_no_further_comparison(tmp_path
 
 def test_one_table_is_published_beside_an_earlier_run_only_if_it_is_complete(tmp_path):
     earlier = publish(tmp_path, compare("put-3-1", "/s", (1, 2)))
-    later = Results(CONDITIONS | {"product": "def"})
+    later = Results(CONDITIONS | {"product": "def", "date": "2000-02-02"})
     with pytest.raises(BenchError, match="encrypted-start"):
         later.replace_table(json.dumps(earlier), "encryption")
     names = ["put-3-1", *(row.figure for row in performance.TABLES["encryption"])]
@@ -95,7 +143,7 @@ def test_one_table_is_published_beside_an_earlier_run_only_if_it_is_complete(tmp
     both = json.loads(later.replace_table(json.dumps(earlier), "encryption"))
     assert performance.format_encryption(both).endswith("| 114 s | 100 s | 1.14 |")
     assert performance.format_headline(both) == performance.format_headline(earlier)
-    assert performance.format_conditions(both).split("`")[1::2] == ["abc", "def"]
+    assert performance.format_conditions(both).endswith("encryption is from another run: 2000-02-02.")
 
 
 @pytest.mark.parametrize("page", PAGES_WITH_FIGURES)
