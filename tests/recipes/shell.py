@@ -20,7 +20,7 @@ WAIT_SECONDS: Final = 45.0
 def read_commands(heading: str, page: str = "docs/recipes.md") -> list[str]:
     """Return the `sh` blocks of the section with this heading."""
     text = (REPOSITORY / page).read_text()
-    (section,) = [part for part in text.split("\n## ") if part.startswith(f"{heading}\n")]
+    (section,) = [part for part in re.split(r"\n###? ", text) if part.startswith(f"{heading}\n")]
     return re.findall(r"^```sh\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)
 
 

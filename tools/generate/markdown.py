@@ -40,7 +40,6 @@ def name_series(name: str, kind: str) -> str:
 def format_page(*blocks: str) -> str:
     """Return a page of docs/reference/. Paragraphs are wrapped, and each mention of a page becomes a link."""
     linked = (re.sub(r"(?<![\w/])docs/([\w/-]+\.md(?:#[\w-]+)?)", r"[\1](../\1)", block) for block in blocks if block)
-    linked = (re.sub(r"(?<![\w/])CHANGELOG\.md(?:#[\w-]+)?", r"[\g<0>](../../\g<0>)", block) for block in linked)
     wrapped = (
         block if "\n" in block else textwrap.fill(block, 120, break_long_words=False, break_on_hyphens=False)
         for block in linked

@@ -40,13 +40,14 @@ def test_the_pages_that_the_product_names_exist():
 
 
 def test_the_links_that_only_earlier_releases_print_lead_somewhere():
-    links = ("docs/operations.md#take-over-a-topic", "docs/upgrading.md")
+    links = (
+        "docs/operations.md#take-over-a-topic",
+        "docs/upgrading.md#from-b693092",
+        "CHANGELOG.md#upgrade-from-b693092",
+    )
     assert [link for link in links if not leads_somewhere(link, base=REPOSITORY, own=DOCS)] == []
 
 
 def test_the_index_has_every_page():
     linked = {link.partition("#")[0] for link in list_links(DOCS / "README.md")}
-    assert {page.name for page in DOCS.glob("*.md")} - linked == {
-        "README.md",
-        "upgrading.md",
-    }  # the latter only redirects
+    assert {page.name for page in DOCS.glob("*.md")} - linked == {"README.md"}

@@ -62,7 +62,7 @@ class EventReason(Enum):
     RESCUE_FAILED = "RescueFailed"
     """Warning: the target of a rescue was the store's own topic."""
     MIGRATED = "Migrated"
-    """The operator has replaced the replicas of the release b693092 (CHANGELOG.md#upgrade-from-b693092)."""
+    """The operator has replaced the replicas of the first release (docs/upgrading.md)."""
     STARTED_EMPTY = "StartedEmpty"
     """The store has started without keys, because no backup was restored."""
     RESTORE_WARNING = "RestoreWarning"
