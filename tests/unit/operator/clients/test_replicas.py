@@ -170,10 +170,11 @@ def response(status: int, text: bytes = b"") -> bytes:
 
 @pytest.mark.asyncio
 async def test_the_leader_is_asked_to_hand_over() -> None:
-    async with serving(response(202)) as port:
-        client = HttpReplicaClient(port=port, request_seconds=2)
+    async with recording() as (client, requests):
         await client.transfer_leadership("127.0.0.1", LOGIN, to="store-2")
-        await client.close()
+    [(_, request)] = requests
+    assert (request.method, request.path_qs) == ("POST", "/leader/transfer?to=store-2")
+    assert request.headers["Authorization"] == "Bearer the-token"
 
 
 @pytest.mark.asyncio
@@ -190,12 +191,12 @@ async def test_a_failed_transfer_reports_its_cause(answer: bytes | None, text: s
 
 
 @asynccontextmanager
-async def recording() -> AsyncIterator[tuple[HttpReplicaClient, list[tuple[object, str]]]]:
-    """Yield a client, and the connection and credentials of each request that its server gets."""
-    requests: list[tuple[object, str]] = []
+async def recording() -> AsyncIterator[tuple[HttpReplicaClient, list[tuple[object, web.BaseRequest]]]]:
+    """Yield a client, and each request that its server gets, with its connection."""
+    requests: list[tuple[object, web.BaseRequest]] = []
 
     async def answer(request: web.BaseRequest) -> web.Response:
-        requests.append((request.transport, request.headers["Authorization"]))
+        requests.append((request.transport, request))
         return web.Response(status=202)
 
     server = RawTestServer(answer)
@@ -218,7 +219,7 @@ async def test_a_token_is_not_sent_to_the_replica_of_another_store(other: Replic
         await client.take_over("127.0.0.1", LOGIN, store_id="s")
         with pytest.raises(ReplicaUnreachable, match="CERTIFICATE_VERIFY_FAILED"):
             await client.take_over("127.0.0.1", other, store_id="s")
-    assert [credentials for _, credentials in requests] == ["Bearer the-token"]
+    assert [request.headers["Authorization"] for _, request in requests] == ["Bearer the-token"]
     assert LOGIN.token not in repr(LOGIN)
 
 
@@ -233,4 +234,4 @@ async def test_connections_stay_open_only_up_to_the_limit(
             await client.read_status("127.0.0.2", LOGIN)
         for _ in range(2):
             await client.take_over("127.0.0.1", LOGIN, store_id="s")
-    assert len(set(requests)) == connections
+    assert len({connection for connection, _ in requests}) == connections
