@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.log.memory import MemoryLog
 from sharedlogkv_replica.ports.limits import Limits
+from tests.support import virtual_time
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker
 from tests.support.replica.app import build_app
@@ -59,6 +60,7 @@ def comparable(output: bytes) -> bytes:
 
 async def answers(pieces: list[bytes], *, expected: int, settle: bool) -> tuple[bytes, bool]:
     """Return `expected` responses to the pieces, and whether the connection ended. `settle` adds pauses."""
+    await asyncio.sleep(1)  # virtual time begins at 0, which the cache of response headers takes for "never"
     broker = MemoryBroker()
     broker.append([Entry(b"present", b"value")])
     app = build_app(MemoryLog(broker), limits=Limits(pipelined_requests=3), read_timeout_seconds=5)
@@ -101,9 +103,9 @@ def test_responses_do_not_depend_on_how_the_input_is_split(
     data = b"".join(requests) + last
     answered_last = last not in UNANSWERED
     expected = len(requests) + answered_last
-    one_by_one, ended = asyncio.run(answers([*requests, last], expected=expected, settle=True))
+    one_by_one, ended = virtual_time.run(answers([*requests, last], expected=expected, settle=True))
     assert (one_by_one.count(b"HTTP/1.1 "), ended) == (expected, answered_last)
-    assert asyncio.run(answers(cut(data, places), expected=expected, settle=settle)) == (one_by_one, ended)
+    assert virtual_time.run(answers(cut(data, places), expected=expected, settle=settle)) == (one_by_one, ended)
 
 
 @settings(max_examples=25)
@@ -111,6 +113,6 @@ def test_responses_do_not_depend_on_how_the_input_is_split(
 def test_responses_are_the_same_if_the_input_arrives_byte_by_byte(requests: list[bytes], last: bytes) -> None:
     data = b"".join(requests) + last
     expected = len(requests) + (last not in UNANSWERED)
-    whole = asyncio.run(answers([data], expected=expected, settle=True))
+    whole = virtual_time.run(answers([data], expected=expected, settle=True))
     single = [data[index : index + 1] for index in range(len(data))]
-    assert asyncio.run(answers(single, expected=expected, settle=False)) == whole
+    assert virtual_time.run(answers(single, expected=expected, settle=False)) == whole

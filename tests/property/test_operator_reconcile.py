@@ -15,6 +15,7 @@ from sharedlogkv_operator.core.errors import (
     OperatorError,
 )
 from sharedlogkv_operator.core.model.conditions import ConditionStatus
+from tests.support import virtual_time
 from tests.support.operator.world import World
 
 KAFKA_CALLS = (
@@ -103,7 +104,7 @@ def test_a_resource_becomes_ready_after_any_faults(turns: dict[int, int], policy
         await world.reconcile()
         assert world.body["metadata"]["resourceVersion"] == version
 
-    asyncio.run(scenario())
+    virtual_time.run(scenario())
 
 
 @settings(deadline=None)
@@ -123,7 +124,7 @@ def test_a_deletion_ends_after_any_faults_and_never_deletes_another_topic(turns:
         assert world.is_gone()
         assert "demo.store" not in world.kafka.topics
 
-    asyncio.run(scenario())
+    virtual_time.run(scenario())
 
 
 @settings(deadline=None)
@@ -150,7 +151,7 @@ def test_a_topic_that_is_lost_or_replaced_is_neither_recreated_nor_followed_what
         assert world.condition("Stalled").status is ConditionStatus.TRUE
         assert world.deployment is not None
 
-    asyncio.run(scenario())
+    virtual_time.run(scenario())
 
 
 @settings(deadline=None)
@@ -176,7 +177,7 @@ def test_an_accepted_loss_ends_with_one_other_topic_after_any_faults(turns: dict
         assert world.requests == {}
         assert world.condition("Stalled").status is ConditionStatus.FALSE
 
-    asyncio.run(scenario())
+    virtual_time.run(scenario())
 
 
 @settings(deadline=None)
@@ -195,4 +196,4 @@ def test_a_paused_store_stays_unchanged_under_faults(turns: dict[int, int], anno
             await pass_over(world)
         assert set(world.take_writes()) <= {"write_status", "post_event"}
 
-    asyncio.run(scenario())
+    virtual_time.run(scenario())

@@ -8,6 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from sharedlogkv_operator.core.errors import KubeUnavailable, OperatorError
+from tests.support import virtual_time
 from tests.support.operator.objects import build_resource_body
 from tests.support.operator.world import World
 
@@ -89,4 +90,4 @@ def test_no_two_stores_that_write_are_ever_bound_to_one_topic(
         wanted = {body["spec"]["topic"]["name"] for body in stores.world.kube.resources.values()}
         assert len(stores.bound()) == len(set(stores.bound())) == len(wanted), "a topic has nobody"
 
-    asyncio.run(scenario())
+    virtual_time.run(scenario())
