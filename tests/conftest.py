@@ -7,6 +7,7 @@ from typing import Final
 
 import pytest
 import pytest_asyncio
+from hypothesis import HealthCheck, settings
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.replication.replica import COMPILED
@@ -16,6 +17,11 @@ from tools.environment import Environment, EnvironmentIncomplete, parse_environm
 from tools.replica_program import NotCompiled, is_compiled, require_compiled
 
 CRASH_CHARACTERS: Final = 200
+
+# Hypothesis judges no speed. If `CI` is set, it draws the same examples each time, so that a failure can be reproduced.
+_PROFILE: Final = settings.get_profile("ci" if os.environ.get("CI") else "default")
+settings.register_profile("untimed", _PROFILE, deadline=None, suppress_health_check=[HealthCheck.too_slow])
+settings.load_profile("untimed")
 
 
 def pytest_configure() -> None:

@@ -28,6 +28,9 @@ class _JumpingSelector(selectors.DefaultSelector):
 class VirtualTimeLoop(asyncio.SelectorEventLoop):
     """For code without sockets and threads. While the loop runs, the replica's clock follows it."""
 
+    default_wait_seconds = 10.0
+    """The timeout of `eventually`. It can be strict, because the machine's speed does not count."""
+
     def __init__(self) -> None:
         self._jumping = _JumpingSelector()
         super().__init__(self._jumping)

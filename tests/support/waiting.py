@@ -6,6 +6,9 @@ from typing import TypeVar
 
 T = TypeVar("T")
 
+HANG_SECONDS = 60.0
+"""The deadline of a step that must succeed. It ends a test that hangs, and claims nothing about speed."""
+
 
 class DeadlinePassed(AssertionError):
     """A state was not reached in time."""

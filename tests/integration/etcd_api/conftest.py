@@ -1,13 +1,13 @@
 """These tests use uvloop, as the replica does."""
 
 import pytest_asyncio
-import uvloop
 
+from tests.support.idle_time import choose_loop
 from tests.support.replica.etcd import connect, serving_etcd
 
 
-def pytest_asyncio_loop_factories():
-    return {"uvloop": uvloop.new_event_loop}
+def pytest_asyncio_loop_factories(item):
+    return choose_loop(item)
 
 
 @pytest_asyncio.fixture

@@ -84,6 +84,7 @@ async def test_a_new_connection_of_grpc_waits_for_the_end_of_the_replay(has_tls,
         assert (await answer.receive()).header.revision == 2
 
 
+@pytest.mark.idle_time
 async def test_calls_that_need_a_leader_end_without_one_and_others_go_on():
     async with serving_etcd(lease_seconds=0.5) as store:
         client, strict = await connect(store), await connect(store, metadata={"hasleader": "true"})

@@ -34,6 +34,7 @@ async def test_the_series_agree_with_the_status():
         }
 
 
+@pytest.mark.idle_time
 async def test_a_store_without_its_log_has_no_leader():
     async with serving_etcd(lease_seconds=0.3) as store:
         store.broker.fault = Fault.UNREACHABLE

@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import socket
 import urllib.request
 
 import pytest
@@ -11,6 +10,7 @@ from sharedlogkv_replica.app import App
 from sharedlogkv_replica.config import parse_config
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
 from sharedlogkv_replica.replication.status import build_status
+from tests.bench.programs import free_port
 from tests.support.eventually import eventually
 from tests.support.replica.etcd import GatewayClient, GrpcClient, refused
 
@@ -18,11 +18,9 @@ from tests.support.replica.etcd import GatewayClient, GrpcClient, refused
 @contextlib.asynccontextmanager
 async def running(folder, name, *flags):
     """Yield a replica that knows a leader, and a gRPC client of it."""
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        peer_port = probe.getsockname()[1]
     (folder / "secret").write_text("sixteen or more bytes")
     settings = f"--log=file://{folder}/log --name={name} --write-mode=Leader --host=127.0.0.1 --drain-seconds=0"
-    settings += f" --http-port=0 --admin-port=0 --etcd-port=0 --peer-port={peer_port} --lease-seconds=30"
+    settings += f" --http-port=0 --admin-port=0 --etcd-port=0 --peer-port={free_port()} --lease-seconds=30"
     settings += f" --peer-secret-file={folder}/secret --read-timeout-seconds=20 --write-timeout-seconds=20"
     app = App(parse_config([*settings.split(), *flags], {}))
     task = asyncio.create_task(app.run())

@@ -1,17 +1,16 @@
 """These tests use uvloop, as the replica does."""
 
-import asyncio
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator
 
 import pytest_asyncio
-import uvloop
 
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
+from tests.support.idle_time import choose_loop
 from tests.support.replica.http import Client, Service, serving
 
 
-def pytest_asyncio_loop_factories() -> Mapping[str, Callable[[], asyncio.AbstractEventLoop]]:
-    return {"uvloop": uvloop.new_event_loop}
+def pytest_asyncio_loop_factories(item):
+    return choose_loop(item)
 
 
 @pytest_asyncio.fixture

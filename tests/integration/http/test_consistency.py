@@ -44,6 +44,7 @@ async def test_a_bounded_read_sees_what_was_acknowledged_before_its_bound_and_wr
         assert service.broker.end == 50
 
 
+@pytest.mark.idle_time
 async def test_without_the_log_a_bounded_read_works_only_within_its_bound() -> None:
     async with serving(read_timeout_seconds=0.2) as service:
         await service.put("a", b"1")

@@ -156,12 +156,13 @@ async def test_responses_without_content_have_no_content_length() -> None:
 
 
 async def test_every_response_has_a_date() -> None:
+    began = int(time.time())
     async with serving() as service:
         client = await service.connect()
         for method, target in [("GET", "/"), ("PUT", "/v1/kv/a"), ("GET", "/v1/kv/a")]:
             date = (await client.ask(method, target)).header("date")
             assert date is not None
-            assert abs(email.utils.parsedate_to_datetime(date).timestamp() - time.time()) < 5
+            assert began <= email.utils.parsedate_to_datetime(date).timestamp() <= time.time()
 
 
 async def test_connection_close_is_obeyed() -> None:

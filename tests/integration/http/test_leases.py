@@ -1,11 +1,11 @@
 """Leases at a leader: grant, keepalive, revocation and expiry."""
 
 import asyncio
-import time
 from unittest.mock import ANY
 
 import pytest
 
+from sharedlogkv_replica.aio import clock
 from tests.integration.http.watch_stream import changes_of, open_watch
 from tests.support.replica.http import Client, Service
 
@@ -84,17 +84,19 @@ async def test_each_ttl_of_a_transaction_is_kept(client: Client) -> None:
     assert [(state["ttl"], state["keys"]) for state in states] == [(60, [{"key": "k60"}]), (90, [{"key": "k90"}])]
 
 
+@pytest.mark.idle_time
 async def test_keys_expire_together_one_ttl_after_the_last_keepalive(leader: Service, client: Client) -> None:
     watch = await open_watch(await leader.connect(), "from=2")
     lease = await client.grant(TTL_SECONDS)
     written = await client.transact({"then": [{"put": key, "value": "1", "lease": lease} for key in "ab"]})
     assert written.status == 200
-    confirmed_at = began_at = time.monotonic()
+    confirmed_at = began_at = clock.monotonic()
     while confirmed_at < began_at + 0.5:
-        confirmed_at = time.monotonic()
+        await asyncio.sleep(0.05)
+        confirmed_at = clock.monotonic()
         assert (await client.ask("POST", f"/v1/leases/{lease}/keepalive")).status == 200
     assert sorted(changes_of(await watch.transactions(until=3))) == [(3, "a", None), (3, "b", None)]
-    assert time.monotonic() >= confirmed_at + TTL_SECONDS
+    assert clock.monotonic() >= confirmed_at + TTL_SECONDS
     assert (await client.ask("POST", f"/v1/leases/{lease}/keepalive")).problem == "lease-not-found"
 
 

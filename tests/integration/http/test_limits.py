@@ -1,10 +1,10 @@
 """Limits of the server for large requests, many requests, and slow or silent clients."""
 
 import asyncio
-import time
 
 import pytest
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.ports.limits import Limits
 from tests.support.eventually import eventually
@@ -164,16 +164,17 @@ async def test_a_length_of_thousands_of_digits_is_a_large_value() -> None:
         (b"PUT /v1/kv/a HTTP/1.1\r\nHost: t\r\nContent-Length: 1000\r\n\r\nx", "body"),
     ],
 )
+@pytest.mark.idle_time
 async def test_a_request_that_comes_too_slowly_is_ended(start: bytes, part: str) -> None:
     async with serving(limits=SOON) as service:
         client = await service.connect()
-        began = time.monotonic()
+        began = clock.monotonic()
         await client.send(start)
         trickle = asyncio.create_task(_trickle(client))
         reply = await client.reply()
         assert (reply.problem, reply.header("connection")) == ("request-timeout", "close")
         assert part in str(reply.json["detail"])
-        assert time.monotonic() - began >= 0.2
+        assert clock.monotonic() - began >= 0.2
         trickle.cancel()
         await asyncio.wait([trickle])
 
@@ -185,13 +186,14 @@ async def _trickle(client: Client) -> None:
         await asyncio.sleep(0.02)
 
 
+@pytest.mark.idle_time
 async def test_an_idle_connection_is_closed_without_a_response() -> None:
     async with serving(limits=SOON) as service:
         client = await service.connect()
-        began = time.monotonic()
+        began = clock.monotonic()
         assert (await client.ask("GET", "/v1/kv/a")).status == 404
         assert await client.ended() == b""
-        assert time.monotonic() - began >= 0.2
+        assert clock.monotonic() - began >= 0.2
 
 
 async def test_every_one_of_many_idle_connections_is_ended() -> None:
@@ -202,36 +204,41 @@ async def test_every_one_of_many_idle_connections_is_ended() -> None:
         assert all(transport.closed for transport in transports)
 
 
+@pytest.mark.idle_time
 async def test_blank_lines_do_not_keep_a_connection_open() -> None:
     async with serving(limits=SOON) as service:
         client = await service.connect()
-        deadline = time.monotonic() + 10
+        deadline = clock.monotonic() + 10
         while service.counters.open_connections or not service.counters.accepted_connections:
             client.writer.write(b"\r\n")
             await asyncio.sleep(0.01)
-            assert time.monotonic() < deadline
+            assert clock.monotonic() < deadline
 
 
+@pytest.mark.idle_time
 async def test_a_connection_in_use_is_not_idle() -> None:
     async with serving(limits=Limits(idle_timeout_seconds=1.0)) as service:
         await service.put("a", b"1")
         client = await service.connect()
-        end = time.monotonic() + 2.5
-        while time.monotonic() < end:
+        end = clock.monotonic() + 2.5
+        while clock.monotonic() < end:
+            await asyncio.sleep(0.01)
             assert (await client.ask("GET", "/v1/kv/a")).status == 200
         assert service.counters.fast_gets > 1
 
 
+@pytest.mark.idle_time
 async def test_a_request_that_waits_for_the_map_is_not_idle() -> None:
     async with serving(limits=SOON) as service:
         client = await service.connect()
         await client.send(request("GET", "/v1/kv/a", slkv_token=service.next_token()))
-        began = time.monotonic()
-        await eventually(lambda: time.monotonic() - began > 0.8)
+        began = clock.monotonic()
+        await eventually(lambda: clock.monotonic() - began > 0.8)
         service.broker.append([Entry(b"a", b"1")])
         assert (await client.reply()).body == b"1"
 
 
+@pytest.mark.idle_time
 async def test_a_client_that_reads_nothing_is_cut_off() -> None:
     async with serving(limits=SOON) as service:
         await service.put("large", b"x" * (1 << 20))
@@ -241,6 +248,7 @@ async def test_a_client_that_reads_nothing_is_cut_off() -> None:
         await eventually(lambda: service.counters.open_connections == 0)
 
 
+@pytest.mark.idle_time
 async def test_a_client_that_reads_slowly_gets_all_responses() -> None:
     async with serving(limits=Limits(stall_timeout_seconds=1.0, idle_timeout_seconds=0.2)) as service:
         await service.put("large", b"x" * (1 << 20))

@@ -43,6 +43,7 @@ async def test_a_key_that_differs_already_is_answered_at_once(leader: Service, c
     assert (await (await begin_poll(leader, '"0"')).reply()).body == b"1"
 
 
+@pytest.mark.idle_time
 async def test_an_unchanged_key_gets_304_after_the_time() -> None:
     async with serving(write_mode=WriteMode.LEADER, read_timeout_seconds=0.01) as service:
         client = await service.connect()
@@ -51,7 +52,7 @@ async def test_an_unchanged_key_gets_304_after_the_time() -> None:
             began_at = time.monotonic()
             reply = await client.ask(method, f"{key}?wait=100ms", if_none_match=etag)
             assert (reply.status, reply.revision) == (304, 2)
-            assert time.monotonic() - began_at >= 0.095  # timers of uvloop count whole milliseconds
+            assert time.monotonic() - began_at >= 0.095
 
 
 async def test_the_deletion_of_a_missing_key_does_not_end_the_wait() -> None:

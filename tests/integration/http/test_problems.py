@@ -286,6 +286,7 @@ async def test_the_token_of_a_repeated_write_is_not_older_than_the_token_of_the_
         assert again.header("slkv-token") == later.header("slkv-token")
 
 
+@pytest.mark.idle_time
 async def test_the_token_of_an_unknown_outcome_never_leads_to_an_older_state() -> None:
     async with serving(write_timeout_seconds=0.2) as service:
         client = await service.connect()

@@ -1,10 +1,10 @@
 """The graceful stop: requests in progress are answered, other connections end, and the deadline holds."""
 
 import asyncio
-import time
 
 import pytest
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.records import Entry
 from tests.support.eventually import eventually
 from tests.support.replica.http import request, serving
@@ -25,13 +25,12 @@ async def test_a_draining_server_ends_each_connection_with_its_next_answer() -> 
         assert (late.status, late.header("connection")) == (200, "close")
 
 
+@pytest.mark.idle_time
 async def test_idle_connections_end_at_once() -> None:
     async with serving() as service:
         clients = [await service.connect() for _ in range(10)]
         assert (await clients[0].ask("GET", "/v1/kv/a")).status == 404
-        began = time.monotonic()
-        await service.server.stop(timeout_seconds=5)
-        assert time.monotonic() - began < 1
+        await asyncio.wait_for(service.server.stop(timeout_seconds=5), 1)
         for client in clients:
             assert await client.ended() == b""
 
@@ -45,7 +44,7 @@ async def test_a_stopping_server_answers_the_requests_in_progress() -> None:
         await writing.send(b"PUT /v1/kv/a HTTP/1.1\r\nHost: t\r\nContent-Length: 4\r\n\r\nab")
         await halfway.send(b"GET /v1/kv/")
         await eventually(lambda: service.rules.counters.read_waits == 1 and service.counters.held_body_bytes == 2)
-        stop = asyncio.create_task(service.server.stop(timeout_seconds=5))
+        stop = asyncio.create_task(service.server.stop(timeout_seconds=60))
         await eventually(lambda: service.server.state.draining)
 
         await writing.send(b"cd")
@@ -67,14 +66,15 @@ async def test_a_stopping_server_answers_the_requests_in_progress() -> None:
         await stop
 
 
+@pytest.mark.idle_time
 async def test_connections_are_cut_at_the_deadline_of_the_stop() -> None:
     async with serving(read_timeout_seconds=30) as service:
         client = await service.connect()
         await client.send(request("GET", "/v1/kv/late", slkv_token=service.next_token()))
         await eventually(lambda: service.rules.counters.read_waits == 1)
-        began = time.monotonic()
+        began = clock.monotonic()
         await service.server.stop(timeout_seconds=0.2)
-        assert 0.15 < time.monotonic() - began < 2
+        assert 0.15 < clock.monotonic() - began < 2
         assert service.counters.open_connections == 0
         assert await client.ended() == b""
 

@@ -63,6 +63,7 @@ async def test_a_read_only_replica_takes_no_write() -> None:
         (Fault.WRITE_REFUSED, "log-unavailable"),
     ],
 )
+@pytest.mark.idle_time
 async def test_a_write_that_fails_says_whether_it_may_have_happened(fault: Fault, problem: str) -> None:
     async with serving(write_timeout_seconds=3) as service:  # the log's error has a tenth of this time to arrive
         await service.put("a", b"1")
@@ -77,6 +78,7 @@ async def test_a_write_that_fails_says_whether_it_may_have_happened(fault: Fault
         assert (await client.ask("GET", "/v1/kv/a" + LINEARIZABLE)).body == b"3"
 
 
+@pytest.mark.idle_time
 async def test_a_linearizable_read_without_the_log_fails_in_time() -> None:
     async with serving(read_timeout_seconds=0.2, write_timeout_seconds=0.4) as service:
         await service.put("a", b"1")
@@ -86,6 +88,7 @@ async def test_a_linearizable_read_without_the_log_fails_in_time() -> None:
         assert (await client.ask("GET", "/v1/kv/a")).body == b"1"
 
 
+@pytest.mark.idle_time
 async def test_requests_that_wait_for_a_transaction_of_another_program_say_so(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(open_transaction, "STALL_SECONDS", 0.0)
     async with serving(write_mode=WriteMode.LEADER, read_timeout_seconds=0.2, write_timeout_seconds=0.2) as service:

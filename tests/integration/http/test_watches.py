@@ -131,6 +131,7 @@ async def test_a_watch_reports_its_revision_while_it_searches_the_history(monkey
         assert changes_of(await watch.transactions(until=service.broker.end)) == [(service.broker.end, "a", "1")]
 
 
+@pytest.mark.idle_time
 async def test_staleness_grows_while_the_log_is_unreachable() -> None:
     async with serving(write_mode=WriteMode.READ_ONLY, limits=Limits(idle_timeout_seconds=0.2)) as service:
         watch = await open_watch(await service.connect(), "progress=1s")
@@ -210,6 +211,7 @@ async def test_pipelined_requests_do_not_mix_with_the_lines(leader: Service, cli
     assert changes_of(await watch.transactions(until=3)) == [(2, "a", "1"), (3, "a", "2")]
 
 
+@pytest.mark.idle_time
 async def test_a_closed_or_reset_connection_leaves_no_watch_behind(leader: Service) -> None:
     closed, reset, kept = [await open_watch(await leader.connect(), "key=a") for _ in range(3)]
     assert (await read_status(leader))["watches"] == 3
@@ -258,6 +260,7 @@ async def test_a_410_names_the_oldest_revision_that_works() -> None:
         assert changes == [(revision, key) for revision in range(oldest + 1, 22) for key in "ab"]
 
 
+@pytest.mark.idle_time
 async def test_a_slow_client_gets_no_queue_and_is_told_when_it_has_fallen_behind() -> None:
     async with serving(write_mode=WriteMode.LEADER, history_bytes=1 << 20) as service:
         slow, client = await open_watch(await connect_slow(service)), await service.connect()
@@ -277,6 +280,7 @@ async def test_a_slow_client_gets_no_queue_and_is_told_when_it_has_fallen_behind
         assert (slug_of(document), event[1]) == ("history-gone", None)
 
 
+@pytest.mark.idle_time
 async def test_a_slow_client_catches_up_within_the_history(leader: Service, client: Client) -> None:
     slow = await open_watch(await connect_slow(leader))
     for _ in range(100):
@@ -284,6 +288,7 @@ async def test_a_slow_client_catches_up_within_the_history(leader: Service, clie
     assert [line["revision"] for line in await slow.transactions(until=101)] == list(range(2, 102))
 
 
+@pytest.mark.idle_time
 async def test_a_client_that_reads_nothing_is_disconnected() -> None:
     async with serving(limits=Limits(stall_timeout_seconds=0.2)) as service:
         await open_watch(await connect_slow(service))

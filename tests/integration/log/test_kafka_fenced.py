@@ -152,7 +152,7 @@ async def test_a_batch_that_arrives_after_the_next_claim_is_refused(bench: Bench
     bench.proxy.hold_requests = True
     with pytest.raises(OutcomeUnknown):
         await bench.append("abandoned", timeout_seconds=0.2)
-    assert bench.proxy.held_bytes > 0
+    await eventually(lambda: bench.proxy.held_bytes, what="the batch at the proxy")
     bench.proxy.hold_requests = False
     with pytest.raises(Fenced):
         await bench.append("late")
@@ -196,6 +196,7 @@ async def test_a_claim_without_a_response_is_unknown_and_fences_others_if_it_is_
         await bench.writer.claim(
             lambda _: [Entry(CLAIM_KEY, b"b")], open_producer_ids=[first.producer_id], timeout_seconds=3
         )
+    await eventually(lambda: bench.proxy.lost_answers, what="the broker's answer")
     bench.proxy.lose_answers_to = None
     assert await bench.values() == ["a", "b"]
     assert await bench.send(first, 1, [entry("late")]) == KafkaError.INVALID_PRODUCER_EPOCH

@@ -93,6 +93,7 @@ async def test_after_an_unknown_outcome_the_next_batch_follows_a_fence(
     bench.proxy.lose_answers_to = PRODUCE
     with pytest.raises(OutcomeUnknown):
         await bench.append(entry("unknown"), timeout_seconds=0.2)
+    await eventually(lambda: bench.proxy.lost_answers, what="the broker's answer")
     bench.proxy.lose_answers_to = None
     await bench.append(entry("last"))
     new = bench.writer.producer
@@ -109,7 +110,7 @@ async def test_an_abandoned_batch_that_arrives_after_a_later_one_is_refused(benc
     bench.proxy.hold_requests = True
     with pytest.raises(OutcomeUnknown):
         await bench.append(entry("abandoned"), timeout_seconds=0.2)
-    assert bench.proxy.held_bytes > 0
+    await eventually(lambda: bench.proxy.held_bytes, what="the batch at the proxy")
     bench.proxy.hold_requests = False
     await bench.append(entry("acknowledged"))
     bench.proxy.deliver_held()
@@ -153,9 +154,10 @@ async def test_a_fence_without_a_response_is_repeated_before_the_next_batch(benc
     bench.proxy.lose_answers_to = PRODUCE
     with pytest.raises(OutcomeUnknown):
         await bench.append(entry("unknown"), timeout_seconds=0.2)
+    await eventually(lambda: bench.proxy.lost_answers, what="the broker's answer")
     with pytest.raises(LogUnavailable):
         await bench.append(entry("never sent"), timeout_seconds=SILENCE_SECONDS)
-    assert bench.proxy.lost_answers >= 2, "that to the batch, and that to the fence"
+    await eventually(lambda: bench.proxy.lost_answers >= 2, what="the answers to the batch and the fence")
     bench.proxy.lose_answers_to = None
     await bench.append(entry("last"))
     assert await bench.values() == [b"first", b"unknown", b"last"]

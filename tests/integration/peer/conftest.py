@@ -1,10 +1,7 @@
 """These tests run on the loop that the replica runs on in production."""
 
-import asyncio
-from collections.abc import Callable, Mapping
-
-import uvloop
+from tests.support.idle_time import choose_loop
 
 
-def pytest_asyncio_loop_factories() -> Mapping[str, Callable[[], asyncio.AbstractEventLoop]]:
-    return {"uvloop": uvloop.new_event_loop}
+def pytest_asyncio_loop_factories(item):
+    return choose_loop(item)

@@ -27,6 +27,7 @@ from tests.support.replica.transactions import is_written, key_of, repeated, wri
 
 pytestmark = pytest.mark.asyncio
 
+PATIENT = PeerLimits(handshake_seconds=60, idle_ticks=60, last_backoff_seconds=0.1)
 QUICK = PeerLimits(handshake_seconds=0.2, tick_seconds=0.05, idle_ticks=10, last_backoff_seconds=0.1)
 
 
@@ -41,7 +42,7 @@ def secret_file(tmp_path: Path) -> Path:
 class Leader:
     """A replica that leads, on a port of this machine."""
 
-    def __init__(self, secret_file: Path, *, limits: PeerLimits = QUICK) -> None:
+    def __init__(self, secret_file: Path, *, limits: PeerLimits = PATIENT) -> None:
         self.service = ScriptedLeader()
         self._secret_file = secret_file
         self._limits = limits
@@ -74,7 +75,7 @@ class Leader:
 
 
 @asynccontextmanager
-async def leading(secret_file: Path, *, limits: PeerLimits = QUICK) -> AsyncIterator[Leader]:
+async def leading(secret_file: Path, *, limits: PeerLimits = PATIENT) -> AsyncIterator[Leader]:
     leader = Leader(secret_file, limits=limits)
     await leader.start()
     try:
@@ -85,7 +86,7 @@ async def leading(secret_file: Path, *, limits: PeerLimits = QUICK) -> AsyncIter
 
 @asynccontextmanager
 async def follower(
-    secret_file: Path, *, timeout_seconds: float = 10, log_id: str = LOG, limits: PeerLimits = QUICK
+    secret_file: Path, *, timeout_seconds: float = 10, log_id: str = LOG, limits: PeerLimits = PATIENT
 ) -> AsyncIterator[WriteRouter]:
     connector = PeerConnector(
         IdentityProvider("follower", lambda: log_id, secret_file),
@@ -115,11 +116,10 @@ async def ended(reader: asyncio.StreamReader) -> None:
 
 
 async def test_a_thousand_clients_at_each_of_two_followers_write_at_once(secret_file: Path) -> None:
-    limits = PeerLimits()  # On a slow machine, the short timeouts of `QUICK` would close a connection.
     async with (
-        leading(secret_file, limits=limits) as leader,
-        follower(secret_file, timeout_seconds=30, limits=limits) as one,
-        follower(secret_file, timeout_seconds=30, limits=limits) as two,
+        leading(secret_file) as leader,
+        follower(secret_file, timeout_seconds=30) as one,
+        follower(secret_file, timeout_seconds=30) as two,
     ):
         for router in (one, two):
             router.set_leader(led_by(leader.address))
@@ -138,7 +138,7 @@ async def test_large_values_pass_both_ways_of_pressure(secret_file: Path) -> Non
 
 
 async def test_writes_that_need_several_frames_are_all_sent_without_a_tick(secret_file: Path) -> None:
-    limits = PeerLimits(tick_seconds=3600)
+    limits = PeerLimits(handshake_seconds=60, tick_seconds=3600)
     async with leading(secret_file, limits=limits) as leader, follower(secret_file, limits=limits) as router:
         router.set_leader(led_by(leader.address))
         assert await router.write(put(0)) == written(1)
@@ -203,6 +203,7 @@ async def test_a_follower_with_another_secret_writes_nothing_and_stands_in_nobod
         assert leader.service.taken == [put(1)]
 
 
+@pytest.mark.idle_time
 async def test_a_follower_of_another_log_is_refused_and_counted(secret_file: Path) -> None:
     async with leading(secret_file) as leader, follower(secret_file, timeout_seconds=0.3, log_id="other") as lost:
         lost.set_leader(led_by(leader.address))
@@ -222,8 +223,9 @@ async def test_a_follower_of_another_log_is_refused_and_counted(secret_file: Pat
     ],
     ids=["http", "zeros", "a large frame", "nothing"],
 )
+@pytest.mark.idle_time
 async def test_an_unauthenticated_connection_is_refused(secret_file: Path, said: bytes, fault: PeerFault) -> None:
-    async with leading(secret_file) as leader, follower(secret_file) as router:
+    async with leading(secret_file, limits=QUICK) as leader, follower(secret_file) as router:
         router.set_leader(led_by(leader.address))
         await router.write(put(0))
         reader, producer = await asyncio.open_connection("127.0.0.1", leader.port)
@@ -266,8 +268,9 @@ async def test_what_was_recorded_of_a_connection_opens_no_other(secret_file: Pat
         assert leader.service.taken == [put(0)]
 
 
+@pytest.mark.idle_time
 async def test_a_peer_that_hangs_is_cut_and_the_others_go_on(secret_file: Path) -> None:
-    async with leading(secret_file) as leader, follower(secret_file) as router:
+    async with leading(secret_file, limits=QUICK) as leader, follower(secret_file) as router:
         router.set_leader(led_by(leader.address))
         await router.write(put(0))
         silent = socket.create_connection(("127.0.0.1", leader.port))
@@ -278,6 +281,7 @@ async def test_a_peer_that_hangs_is_cut_and_the_others_go_on(secret_file: Path) 
         assert await router.write(put(1)) == written(2)
 
 
+@pytest.mark.idle_time
 async def test_a_leader_that_answers_nothing_is_left_for_the_next_one(secret_file: Path) -> None:
     accepted: list[asyncio.StreamWriter] = []
 
@@ -289,7 +293,7 @@ async def test_a_leader_that_answers_nothing_is_left_for_the_next_one(secret_fil
     async with (
         await asyncio.start_server(hang, "127.0.0.1", 0) as hung,
         leading(secret_file) as leader,
-        follower(secret_file) as router,
+        follower(secret_file, limits=QUICK) as router,
     ):
         router.set_leader(led_by(f"127.0.0.1:{hung.sockets[0].getsockname()[1]}"))
         write = router.write(put(0))

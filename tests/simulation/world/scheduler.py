@@ -119,6 +119,9 @@ class Process(asyncio.AbstractEventLoop):
         tasks: the tasks that have not ended. They are kept, so that the `finally` blocks of a killed process never run.
     """
 
+    default_wait_seconds = 10.0
+    """The timeout of `eventually`."""
+
     def __init__(
         self, scheduler: Scheduler, name: str, *, clock_rate: float = 1.0, booted_seconds: float = 0.0
     ) -> None:

@@ -28,6 +28,7 @@ from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, FaultyLog, MemoryBroker
 from tests.support.replica.app import build_app
 from tests.support.replica.tls_port import TlsPort
+from tests.support.waiting import HANG_SECONDS
 
 LOOPBACK = "127.0.0.1"
 WATCH_TYPES = ("application/x-ndjson", "text/event-stream")
@@ -123,7 +124,7 @@ class Client:
 
     async def reply(self, *, method: str = "GET") -> Reply:
         """Reads the next final answer."""
-        return await asyncio.wait_for(read_reply(self.reader, method=method), 10)
+        return await asyncio.wait_for(read_reply(self.reader, method=method), HANG_SECONDS)
 
     async def ask(self, method: str, target: str, *, body: bytes | None = None, **headers: str) -> Reply:
         """Sends one request and reads its answer; a header `Some-Name` is given as `some_name`."""
@@ -149,7 +150,7 @@ class Client:
 
     async def ended(self) -> bytes:
         """What comes until the server ends the connection."""
-        return await asyncio.wait_for(self.reader.read(), 10)
+        return await asyncio.wait_for(self.reader.read(), HANG_SECONDS)
 
     def cut(self) -> None:
         """Cuts the connection with a reset, as a client does that crashes or gives up on unread bytes."""
@@ -289,7 +290,7 @@ async def serving(
     if policy is not None:
         service.set_policy(policy)
     try:
-        await asyncio.wait_for(app.started.wait(), 10)
+        await asyncio.wait_for(app.started.wait(), HANG_SECONDS)
         if ready:
             await eventually(lambda: replica.readiness.ready)
         if ready and replica.write_mode is WriteMode.LEADER:
@@ -322,9 +323,9 @@ def serving_in_a_thread(**settings: Any) -> Iterator[Service]:
     thread = threading.Thread(target=uvloop.run, args=(run(),), name="service")
     thread.start()
     try:
-        assert up.wait(10), "the service did not start"
+        assert up.wait(HANG_SECONDS), "the service did not start"
         yield services[0]
     finally:
         for loop, end in ends:
             loop.call_soon_threadsafe(end.set)
-        thread.join(10)
+        thread.join(HANG_SECONDS)

@@ -11,10 +11,9 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from types import MappingProxyType
 
-from tests.support.waiting import wait_until
+from tests.support.waiting import HANG_SECONDS, wait_until
 from tools.replica_program import replica_program
 
-REPLAY_SECONDS = 30.0
 ENVIRONMENT = {key: value for key, value in os.environ.items() if not key.startswith("SLKV_REPLICA_")}
 
 
@@ -31,7 +30,7 @@ class Running:
         """Return the status and the body of a GET on the data port or the admin port."""
         url = f"http://127.0.0.1:{self.admin_port if admin else self.http_port}{path}"
         try:
-            with urllib.request.urlopen(url, timeout=5) as answer:
+            with urllib.request.urlopen(url, timeout=HANG_SECONDS) as answer:
                 return answer.status, answer.read()
         except urllib.error.HTTPError as error:
             with error:
@@ -51,12 +50,12 @@ def running(
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env={**ENVIRONMENT, **variables}) as process:
         assert process.stdout is not None
         lines: list[dict[str, object]] = []
-        deadline = threading.Timer(REPLAY_SECONDS, process.kill)
+        deadline = threading.Timer(HANG_SECONDS, process.kill)
         deadline.start()
         try:
             while not lines or lines[-1]["message"] not in ("replay finished", "started from a peer"):
                 output = process.stdout.readline()
-                assert output, f"the replica ended, or its replay took more than {REPLAY_SECONDS} s: {lines[-3:]}"
+                assert output, f"the replica ended, or its replay took more than {HANG_SECONDS} s: {lines[-3:]}"
                 lines.append(json.loads(output))
             deadline.cancel()
             started = next(line for line in lines if line["message"] == "replica started")
@@ -73,7 +72,7 @@ def leading(*options: str) -> Iterator[Running]:
         wait_until(
             lambda: json.loads(replica.get("/status", admin=True)[1])["leader"]["leaseHolds"],
             what="a leader",
-            timeout_seconds=30,
+            timeout_seconds=HANG_SECONDS,
             every_seconds=0.02,
         )
         yield replica

@@ -2,6 +2,7 @@
 
 import asyncio
 import base64
+import itertools
 import signal
 import sys
 import time
@@ -88,19 +89,20 @@ async def test_the_namespaced_role_covers_the_life_cycle_of_a_store(
 
         await until(budget_is_gone, what="the end of the disruption budget")
         # A second event of the same kind is counted: that needs rights of its own.
-        await admin.alter_topic(topic, {"cleanup.policy": "compact,delete"})
-        await scale(api, namespace, 2)  # Kafka is not watched, so an edit must start the pass.
+        sizes = itertools.cycle((2, 3))
 
         async def reconfigured(times: int) -> bool:
+            # Kafka is not watched, so an edit must start a pass. The first pass may ask a broker that lacks the change.
+            await scale(api, namespace, next(sizes))
             events = await api.list("Event", namespace)
             counts = [event["count"] for event in events if event["reason"] == "TopicReconfigured"]
             # A pass may see the old setting once more, because the broker shows a change after a moment.
             return len(counts) == 1 and counts[0] >= times
 
-        await until(lambda: reconfigured(1), what="the setting set back")
         await admin.alter_topic(topic, {"cleanup.policy": "compact,delete"})
-        await scale(api, namespace, 3)
-        await until(lambda: reconfigured(2), what="a second count of the event")
+        await until(lambda: reconfigured(1), what="the setting set back", every_seconds=0.5)
+        await admin.alter_topic(topic, {"cleanup.policy": "compact,delete"})
+        await until(lambda: reconfigured(2), what="a second count of the event", every_seconds=0.5)
 
         await api.delete("SharedLogKV", namespace, "store")
 
