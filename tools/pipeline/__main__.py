@@ -1,19 +1,23 @@
 """Run the stages of one target: `python3 -m tools.pipeline TARGET`.
 
 Each stage also writes its output to `build/log/STAGE.log`, and the table of stages goes to `build/log/TARGET.txt`.
+The table has budgets only if `CI` is set. The target `test-long-stages` prints the matrix of the nightly workflow.
 """
 
+import json
 import os
 import shlex
 import sys
 import time
+from collections import Counter
 from collections.abc import Callable
 from functools import partial
 
 from tools.environment import EnvironmentIncomplete, has_own_cluster
 from tools.pipeline import long_run
+from tools.pipeline.counts import count_tests
 from tools.pipeline.long_targets import list_long_stages
-from tools.pipeline.report import describe_failures, format_table
+from tools.pipeline.report import describe_failures, format_closing_line, format_table
 from tools.pipeline.runner import Outcome, collect_signals, execute_stage, run
 from tools.pipeline.stages import LOGS, Options, Pipeline, list_stages
 from tools.pipeline.targets import OWN_CLUSTER_TARGETS, TARGETS
@@ -28,12 +32,16 @@ def main() -> int:
     if target == "test-long-status":
         print(long_run.Results().format_table(list_long_stages(options)))
         return 0
+    if target == "test-long-stages":
+        print(json.dumps([stage.name for stage in list_long_stages(options)]))
+        return 0
     begin = time.monotonic()
     execute = partial(execute_stage, signals=collect_signals())
 
     def run_pipeline(pipeline: Pipeline) -> list[Outcome]:
         return run(pipeline, execute=execute, clock=lambda: time.monotonic() - begin, keep_going=_is_on("KEEP_GOING"))
 
+    counts: Counter[str] = Counter()
     try:
         is_own_cluster = target not in ("test", "test-etcd") and has_own_cluster(environ)
         if is_own_cluster and target not in OWN_CLUSTER_TARGETS:
@@ -43,12 +51,13 @@ def main() -> int:
             outcomes = _run_long(environ.get("STAGES", ""), options, run_pipeline)
         else:
             pipeline = (OWN_CLUSTER_TARGETS if is_own_cluster else TARGETS)[target](options)
-            with reserve_testbeds(_list_testbeds(pipeline)):
+            with reserve_testbeds(_list_testbeds(pipeline)), count_tests(counts):
                 outcomes = run_pipeline(pipeline)
     except (EnvironmentIncomplete, TestbedInUse, long_run.UnknownStage) as error:
         print(error, file=sys.stderr)
         return 2
-    table = format_table(outcomes, total_seconds=time.monotonic() - begin)
+    total_seconds = time.monotonic() - begin
+    table = format_table(outcomes, total_seconds=total_seconds, with_budgets=_is_on("CI"))
     LOGS.mkdir(parents=True, exist_ok=True)
     (LOGS / f"{target}.txt").write_text(f"{table}\n")
     print(f"\n{table}", flush=True)
@@ -57,6 +66,8 @@ def main() -> int:
     failures = list(describe_failures(target, outcomes))
     for line in failures:
         print(line, file=sys.stderr)
+    if target == "test":
+        print(f"\n{format_closing_line(outcomes, counts, total_seconds=total_seconds)}", flush=True)
     return 1 if failures else 0
 
 
@@ -75,7 +86,7 @@ def _list_testbeds(pipeline: Pipeline) -> set[str]:
 
 
 def _is_on(variable: str) -> bool:
-    return os.environ.get(variable, "") not in ("", "0")
+    return os.environ.get(variable, "") not in ("", "0", "false")
 
 
 if __name__ == "__main__":

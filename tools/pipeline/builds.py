@@ -10,12 +10,15 @@ from tools.project import DEFAULT_IMAGE
 
 VENV: Final = make("venv", 60)
 NEWEST_VENV: Final = python("newest venv", 60, "tests.support.newest_python")
-KAFKA: Final = python("Kafka", 400, "tests.support.log.kafka_broker")
+KAFKA: Final = python("Kafka", 90, "tests.support.log.kafka_broker")
 CHECKERS: Final = make("checkers", 420)
 COMPILED: Final = make("compiled", 330)
 TESTBED: Final = make("testbed-build", 360)
 IMAGE: Final = Stage("testbed and image", ("tools/testbed/testbed", "build", "--helm", "--image"), 300)
 BROKER_IMAGE: Final = python("broker image", 160, "tests.getting_started.broker_image")
+DEMO_IMAGE: Final = Stage(
+    "demo image", ("tools/testbed/testbed", "image", "--tag", f"{DEFAULT_IMAGE}-demo", "--build-arg", "COMPILE=0"), 180
+)
 RELEASE_IMAGES: Final = python("release images", 90, "tests.upgrade.images")
 NEWEST_RELEASE_IMAGE: Final = python("release image", 130, "tests.upgrade.images", "--newest")
 CONTROL_PLANE_IMAGES: Final = python("control plane images", 90, "tools.control_plane_images")
@@ -35,10 +38,12 @@ SYSTEM_PROGRAMS: Final = (GITOPS, PROMTOOL, SSLSCAN)
 ETCDCTL: Final = python("etcdctl", 90, "tests.etcd.support.programs", "etcdctl")
 ETCD_PROGRAMS: Final = (
     ETCDCTL,
-    python("etcd programs", 900, "tests.etcd.support.programs", "servers", "kubernetes", "coredns", "kamaji"),
+    python("etcd programs", 300, "tests.etcd.support.programs", "servers", "coredns", "kamaji"),
     python("etcd client programs", 180, "tests.etcd.clients.programs"),
 )
-ETCD_SUITES: Final = python("etcd suites", 660, "tests.etcd.support.programs", "etcd", "newest-kubernetes", "cilium")
+ETCD_SUITES: Final = python(
+    "etcd suites", 1100, "tests.etcd.support.programs", "etcd", "kubernetes", "newest-kubernetes", "cilium"
+)
 
 
 def list_image_builds(options: Options) -> list[Stage]:

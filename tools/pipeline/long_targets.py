@@ -30,7 +30,9 @@ def list_long_stages(options: Options) -> list[LongStage]:
     system = options.pytest("system slow", 900, "tests/system", "-m", "slow")
     chaos_checks = options.pytest("chaos slow", 1400, "tests/chaos", "-m", "slow")
     scenarios = options.pytest("simulation slow", 300, "tests/simulation", "-m", "slow")
+    named = options.testbed("named", nodes=1, brokers=0).around(options.pytest("named cluster", 900, "tests/demo"))
     demos = [make("demo", 300), make("demo-undo", 60), make("demo-kubernetes", 180)]
+    largest_model = python("largest model", 120, "tests.models", "only", suites.LARGEST_MODEL)
     own_compiler = ("image", "--tag", "localhost/sharedlogkv:standalone", "--build-arg", "COMPILE=1")
     return [
         LongStage("compiled", (*local, builds.AGE, builds.S3_SERVER), [suites.compiled(suites.with_broker(all_local))]),
@@ -48,7 +50,11 @@ def list_long_stages(options: Options) -> list[LongStage]:
         ),
         LongStage("upgrade", (*cluster, builds.RELEASE_IMAGES), suites.list_all_upgrade_tests(options)),
         *list_control_plane_stages(options),
-        LongStage("demo", cluster, [*demos, replace(make("demo-down", 30), cleans_up="demo")]),
+        LongStage(
+            "demo",
+            (*cluster, builds.BROKER_IMAGE, builds.DEMO_IMAGE),
+            [*demos, replace(make("demo-down", 30), cleans_up="demo"), *named],
+        ),
         LongStage("dockerfile", (), [Stage("dockerfile", ("tools/testbed/testbed", *own_compiler), 420)]),
         LongStage("console", (builds.TESTBED,), [replace(make("console", 900, "ARGS=-m slow"), name="console slow")]),
         LongStage("testbed", (), [make("verify-testbed", 1200)]),
@@ -60,7 +66,7 @@ def list_long_stages(options: Options) -> list[LongStage]:
         LongStage("chaos", chaos, suites.list_chaos_stages(options, suites.run_all_nemeses(()))),
         LongStage("chaos-encrypted", chaos, options.testbed("cipher", brokers=3, hosts=4).around(encrypted_chaos)),
         LongStage("far-kafka", (*local, builds.KAFKA), [python("far Kafka", 800, "tests.far_kafka", "--seconds=600")]),
-        LongStage("models", (builds.VENV,), [python("long models", 900, "tests.models", "long")]),
+        LongStage("models", (builds.VENV,), [largest_model, python("long models", 900, "tests.models", "long")]),
         LongStage("fuzz", (), [make("fuzz", 2000, *_HALF_AN_HOUR)]),
         LongStage("scenarios", (builds.VENV, builds.CHECKERS), [scenarios]),
         LongStage("simulation", (), [make("simulate-replicas", 2100, *_HALF_AN_HOUR)]),

@@ -17,7 +17,7 @@ class Stage:
         name: The name in the table of results, and of the log file.
         command: The words of the command line.
         budget_seconds: The longest expected duration on two processors with empty caches, beside the other lanes. A
-            longer stage is named in the report, and does not fail.
+            longer stage is named in CI's report, and does not fail.
         cleans_up: The name of an earlier stage. If that stage was started, this stage runs even after a failure.
         testbed: The name of the testbed that the stage uses, if any.
         after: The names of stages in other lanes. This stage waits until they have ended.

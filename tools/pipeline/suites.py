@@ -2,14 +2,23 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import Final
 
 from tools.pipeline.stages import PYTHON, Options, Stage, python
 from tools.project import NEWEST_VENV, REPOSITORY
+
+LARGEST_MODEL: Final = "Completeness"
+"""`make test-long` checks this TLA+ model, and `make test-rest` the others."""
 
 
 def compiled(stage: Stage) -> Stage:
     """Return the stage with the compiled replica in the process of the tests."""
     return replace(stage, command=("env", f"PYTHONPATH={REPOSITORY}/build/compiled", *stage.command))
+
+
+def uncompiled(stage: Stage) -> Stage:
+    """Return the stage on the sources that `pip install` gives to users, even if `build/compiled` exists."""
+    return replace(stage, command=("env", "UNCOMPILED=1", *stage.command))
 
 
 def with_broker(stage: Stage) -> Stage:
@@ -36,4 +45,4 @@ def run_all_nemeses(arguments: Sequence[str]) -> Stage:
 
 def on_newest_python(stage: Stage) -> Stage:
     """Return a stage of pytest that tests the sources in the environment of `builds.NEWEST_VENV`."""
-    return replace(stage, command=("env", "UNCOMPILED=1", f"{NEWEST_VENV}/bin/python", *stage.command[1:]))
+    return uncompiled(replace(stage, command=(f"{NEWEST_VENV}/bin/python", *stage.command[1:])))

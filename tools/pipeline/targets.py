@@ -1,17 +1,25 @@
 """The stages of each target of the Makefile, with their budgets in seconds. `long_targets` has `make test-long`."""
 
+import os
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Final
 
-from tools.pipeline import builds, suites
+from tools.pipeline import builds, counts, suites
 from tools.pipeline.long_targets import list_control_plane_stages
 from tools.pipeline.stages import Options, Pipeline, SideBySide, Stage, make, python
 
 _SHARED: Final = ("-m", "not slow and not exclusive")
-_KUBERNETES_TESTS: Final = "tests/etcd/test_kubernetes.py"
-_LARGEST_MODEL: Final = "Completeness"
+_ON_ALL_PROCESSORS: Final = ("-n", "auto", "--maxprocesses", "4", "--dist", "loadfile")
+_TYPES: Final = make("types", 150, "MYPY_CACHE_DIR=build/mypy")  # the compiler beside it uses the default folder
+_TYPES_AND_FUZZING: Final = (_TYPES, suites.uncompiled(make("fuzz-short", 150)))
 _GENERATE: Final = python("generate", 60, "tools.generate", "--fail-if-changed")  # may wait for the testbed's helm
+
+STORE_TESTS: Final = (
+    "tests/integration/log/test_kafka.py",
+    *(f"tests/integration/replica/test_{name}.py" for name in ("failover", "read_only", "start_from_peer")),
+)
+"""The tests of a store on a real Kafka that `make test` runs. `make test-rest` has the other integration tests."""
 
 VERSION_TESTS: Final = (
     "tests/integration/log/test_kafka.py",
@@ -44,13 +52,38 @@ NEWEST_PYTHON_TESTS: Final = (
 """The tests of TLS, the clients and the command that depend most on Python's version. `make test-long` has the rest."""
 
 
-def _test(_: Options) -> Pipeline:
-    """Return the checks and tests that need no root. Downloads, builds and mypy run beside them at low priority."""
-    simulation = replace(make("test-simulator", 120), after=(builds.CHECKERS.name,))
-    tests = [make("unit", 170), make("property", 150), make("fuzz-short", 80), make("integration", 360), simulation]
-    background = [builds.KAFKA, builds.CHECKERS, make("types", 240)]
+def _source_tests(options: Options, name: str, budget_seconds: float, *words: str) -> Stage:
+    """Return a stage that tests the uncompiled sources, without the tests marked `slow`."""
+    return suites.uncompiled(options.pytest(name, budget_seconds, *words, "-m", "not slow"))
+
+
+def _integration_tests(options: Options, name: str, budget_seconds: float, *words: str) -> Stage:
+    # These tests mostly wait. But on one processor, parallel tests make replicas miss their deadlines.
+    processors = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
+    workers = ("-n", "0" if processors == 1 else "3", "--dist", "loadfile")
+    return suites.with_broker(_source_tests(options, name, budget_seconds, *words, *workers))
+
+
+def _test(options: Options) -> Pipeline:
+    """Return the checks and tests for a newcomer: 8 minutes at most with empty caches, and without root or Go."""
+    output = ("--quiet", *counts.PYTEST_OPTIONS)
+    unit = _source_tests(options, "unit", 260, "tests/unit", *_ON_ALL_PROCESSORS, *output)
+    store = _integration_tests(options, "store on Kafka", 70, *STORE_TESTS, *output)
     checks = (make(target, 10) for target in ("format-check", "lint", "layers"))
-    return [builds.VENV, *checks, SideBySide([tests], background)]
+    return [builds.VENV, *checks, unit, builds.KAFKA, store]
+
+
+def _other_integration_tests(options: Options) -> Stage:
+    ignored = (f"--ignore={path}" for path in STORE_TESTS)
+    return _integration_tests(options, "integration", 400, "tests/integration", *ignored)
+
+
+def _untimed_suites(options: Options) -> list[Stage]:
+    """Return the suites that only compute, in virtual time, and so can run in the background. They need `CHECKERS`."""
+    return [
+        _source_tests(options, "simulator", 600, "tests/simulation", "-n", "2", "--timeout=1800"),
+        _source_tests(options, "property", 600, "tests/property", *_ON_ALL_PROCESSORS),
+    ]
 
 
 def _compiled_unit_tests(options: Options) -> Stage:
@@ -88,8 +121,8 @@ def _after(build: Stage, *stages: Stage) -> list[Stage]:
 def _test_rest(options: Options) -> Pipeline:
     """Return all tests that `make test` leaves out, except those of `make test-long`.
 
-    Kubernetes' storage tests and the control plane on a store have short deadlines, so they run alone. The chaos run
-    leaves a processor idle, on which the models are checked. The largest one does not fit there.
+    The integration tests and the control plane on a store have short deadlines, so they run alone. The compiler and the
+    chaos run leave a processor idle, which checks the types, fuzzes, and checks the models.
     """
     chaos = suites.list_chaos_stages(options, options.pytest("chaos", 330, "tests/chaos", "-m", "not slow"))
     with_compiler = [builds.COMPILED, _compiled_unit_tests(options), _GENERATE]
@@ -102,14 +135,16 @@ def _test_rest(options: Options) -> Pipeline:
         builds.RECIPE_PROGRAMS,
         make("workflows", 60),
     ]
+    others = [builds.S3_SERVER, builds.GITOPS, builds.NEWEST_VENV]
+    next_builds = [*builds.list_image_builds(options), builds.NEWEST_RELEASE_IMAGE, builds.CHECKERS, builds.ETCDCTL]
     return [
         builds.VENV,
-        SideBySide([with_compiler, with_apt, [builds.S3_SERVER, builds.GITOPS, builds.NEWEST_VENV]]),
-        SideBySide([_local_suites(options)], background=builds.list_image_builds(options)),
+        SideBySide([with_compiler, with_apt, others, _TYPES_AND_FUZZING]),
+        _other_integration_tests(options),
+        SideBySide([_local_suites(options)], background=next_builds),
         *_waiting_suites(options),
-        options.pytest("etcd kubernetes", 120, _KUBERNETES_TESTS, "-m", "not slow"),
         *_control_plane_smoke(options),
-        SideBySide([chaos], background=[python("models", 300, "tests.models", "except", _LARGEST_MODEL)]),
+        SideBySide([chaos], background=[python("models", 300, "tests.models", "except", suites.LARGEST_MODEL)]),
     ]
 
 
@@ -118,26 +153,25 @@ def _waiting_suites(options: Options) -> Pipeline:
 
     Only the first lane starts pods, which takes both processors for some seconds. The lanes share no testbed, so no
     fault reaches another suite. The background builds the images and programs of the later stages,
-    and checks the largest model.
+    and then runs the suites without deadlines.
     """
     system_testbed = options.testbed("system")
     processes = options.pytest("upgrade processes", 150, "tests/upgrade/processes", "-n", "2", "-m", "not slow")
     upgrade = options.pytest("upgrade cluster", 240, "tests/upgrade/cluster", "-m", "not slow")
     e2e = options.pytest("e2e", 720, "tests/e2e", "-m", "not slow")
-    clients = options.pytest("etcd clients", 360, "tests/etcd", f"--ignore={_KUBERNETES_TESTS}", "-m", "not slow")
+    clients = options.pytest("etcd clients", 360, "tests/etcd", "-m", "not slow")
     with_pods = [
-        *_after(builds.NEWEST_RELEASE_IMAGE, *options.testbed("upgrade", nodes=1).around(upgrade)),
+        *options.testbed("upgrade", nodes=1).around(upgrade),
         *_after(builds.BROKER_IMAGE, *_getting_started(options)),
-        *_after(builds.ETCDCTL, *options.testbed("test", nodes=3).around(e2e)),
+        *options.testbed("test", nodes=3).around(e2e),
         *_after(builds.ETCD_PROGRAMS[-1], clients),
     ]
     system = system_testbed.inside(options.pytest("system", 1000, "tests/system", *_SHARED))
     without_pods = [suites.with_broker(processes), *system_testbed.start(), system]
-    images = (builds.NEWEST_RELEASE_IMAGE, builds.BROKER_IMAGE)
-    model = python("largest model", 600, "tests.models", "only", _LARGEST_MODEL)
-    background = [*images, *builds.ETCD_PROGRAMS, builds.CONTROL_PLANE_IMAGES, builds.CHAOS_PROGRAMS, model]
+    programs = (build for build in builds.ETCD_PROGRAMS if build != builds.ETCDCTL)
+    next_builds = [builds.BROKER_IMAGE, *programs, builds.CONTROL_PLANE_IMAGES, builds.CHAOS_PROGRAMS]
     return [
-        SideBySide([with_pods, without_pods], background),
+        SideBySide([with_pods, without_pods], background=[*next_builds, *_untimed_suites(options)]),
         system_testbed.inside(options.pytest("system exclusive", 150, "tests/system", "-m", "exclusive")),
         *system_testbed.stop(),
     ]
@@ -237,6 +271,10 @@ OWN_CLUSTER_TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
         _GENERATE,
         make("workflows", 60),
         make("models", 180),
+        *_TYPES_AND_FUZZING,
+        builds.CHECKERS,
+        *_untimed_suites(options),
+        _other_integration_tests(options),
         *_local_suites(options),
         *builds.SYSTEM_PROGRAMS,
         builds.ETCDCTL,

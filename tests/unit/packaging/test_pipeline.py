@@ -1,5 +1,6 @@
 """The stages of `make test` and similar targets: their order, failures, interrupts, and the table of times."""
 
+import json
 import signal
 import subprocess
 import sys
@@ -43,19 +44,59 @@ def run_with_failure(pipeline, failing, *, status=1, keep_going=False):
     return {outcome.stage.name: outcome.result for outcome in outcomes if outcome.result != "not run"}
 
 
-def test_the_tests_for_newcomers_need_no_testbed():
-    found = list(list_stages(plan("test")))
-    assert {stage.testbed for stage in found} == {None}
-    checks = {"format-check", "lint", "layers", "types"}
-    assert {*checks, "fuzz-short", "unit", "property", "integration", "test-simulator"} <= {
-        stage.name for stage in found
+def test_the_tests_for_newcomers_need_no_testbed_and_no_compiler():
+    assert {stage.testbed for stage in list_stages(plan("test"))} == {None}
+    assert {*commands_of(plan("test"))} == {"venv", "format-check", "lint", "layers", "unit", "Kafka", "store on Kafka"}
+
+
+def select_source_tests(table):
+    """Return pytest's arguments in each stage of `test` and `test-rest` that tests the sources on the usual Python."""
+    commands = commands_of([*plan("test"), *plan("test-rest", table=table)]).values()
+    start = f"env UNCOMPILED=1 {stages.PYTHON} -m pytest"
+    return sorted(command[command.index("pytest") + 1 :] for command in commands if start in " ".join(command))
+
+
+@pytest.mark.timeout(600)
+def test_the_two_targets_run_each_quick_test_of_the_sources_exactly_once(tmp_path):
+    # Pytest selects from files with the real names. Importing the real tests would take half a minute.
+    expected = []
+    for suite in ("unit", "property", "integration", "simulation"):
+        for path in REPOSITORY.glob(f"tests/{suite}/**/test_*.py"):
+            name = path.relative_to(REPOSITORY)
+            (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+            (tmp_path / name).write_text("import pytest\ndef test_a(): ...\n@pytest.mark.slow\ndef test_b(): ...")
+            expected.append(f"{name}::test_a")
+    (tmp_path / "pytest.ini").write_text("[pytest]\nmarkers = slow\naddopts = --import-mode=importlib --assert=plain")
+    environ = {
+        "PYTEST_PLUGINS": "xdist.plugin,pytest_timeout",
+        "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
+        "PYTHONPATH": str(REPOSITORY),
     }
+    selected = []
+    for arguments in select_source_tests(TARGETS):
+        command = [sys.executable, "-m", "pytest", *arguments, "--collect-only", "--verbosity=-1"]
+        output = subprocess.check_output(command, cwd=tmp_path, env=environ, text=True)
+        selected += [line for line in output.splitlines() if "::" in line]
+    assert sorted(selected) == sorted(expected)
+    assert select_source_tests(OWN_CLUSTER_TARGETS) == select_source_tests(TARGETS)
 
 
-def test_ci_checks_the_models():
-    commands = commands_of(plan("test-rest"))
-    assert commands["largest model"][-3:] == ("tests.models", "only", "Completeness")
-    assert commands["models"][-3:] == ("tests.models", "except", "Completeness")
+@pytest.mark.parametrize("table", [TARGETS, OWN_CLUSTER_TARGETS])
+def test_the_rest_repeats_no_stage_and_has_the_other_checks(table):
+    rest = plan("test-rest", table=table)
+    assert commands_of(rest).keys() & commands_of(plan("test")).keys() == {"venv"}
+    assert {"types", "fuzz-short", "simulator"} <= commands_of(rest).keys()
+    assert "simulator" not in run_with_failure(rest, "checkers")
+
+
+def test_each_model_is_checked():
+    assert commands_of(plan("long models"))["largest model"][-3:] == ("tests.models", "only", "Completeness")
+    assert commands_of(plan("test-rest"))["models"][-3:] == ("tests.models", "except", "Completeness")
+
+
+def test_the_nightly_matrix_has_each_long_stage_and_needs_no_installed_package():
+    output = subprocess.check_output([sys.executable, "-S", "-m", "tools.pipeline", "test-long-stages"], cwd=REPOSITORY)
+    assert [f"long {name}" for name in json.loads(output)] == list(LONG)
 
 
 def test_each_suite_is_in_a_target_of_the_pipeline():
@@ -127,7 +168,7 @@ def test_suites_side_by_side_share_no_testbed_and_tests_with_short_deadlines_run
         testbeds = [name for lane in part.lanes for name in {stage.testbed for stage in lane} - {None}]
         assert len(testbeds) == len(set(testbeds))
     alone = {part.name for part in pipeline if isinstance(part, Stage)}
-    assert {"etcd kubernetes", "system exclusive", "control plane"} <= alone
+    assert {"integration", "system exclusive", "control plane"} <= alone
     [[chaos_lane]] = [part.lanes for part in pipeline if "chaos" in commands_of([part])]
     assert {stage.testbed for stage in chaos_lane} == {"chaos"}
 
@@ -182,7 +223,7 @@ def test_a_failure_stops_what_follows_but_for_the_clean_up():
     results = run_with_failure(plan("test-rest"), "system")
     assert (results["system"], results["system down"]) == ("FAILED", "ok")
     assert ("test up" in results) == ("test down" in results)
-    assert not {"system exclusive", "etcd kubernetes", "chaos down"} & results.keys()
+    assert not {"system exclusive", "control plane", "chaos down"} & results.keys()
 
 
 def test_after_a_failure_no_stage_starts_in_another_lane():
@@ -248,7 +289,9 @@ def test_the_table_shows_each_stage_that_ran_and_names_a_stage_over_its_budget()
     pipeline = [Stage("first", (), 1), Stage("second", (), 5), Stage("third", (), 5)]
     times = iter([0.0, 3.0, 3.0, 5.0])
     outcomes = run(pipeline, execute=lambda stage, is_alone: int(stage.name == "second"), clock=lambda: next(times))
-    assert [" ".join(line.split()) for line in format_table(outcomes, total_seconds=5).splitlines()] == [
+    assert [
+        " ".join(line.split()) for line in format_table(outcomes, total_seconds=5, with_budgets=True).splitlines()
+    ] == [
         "stage result start seconds budget",
         "first ok 0 3.0 1",
         "second FAILED 3 2.0 5",

@@ -11,7 +11,7 @@ from tests.integration.backup.s3.transfers import connect, fail
 from tests.support.replica.contents import read_contents, with_store
 from tests.support.s3_server import s3_server
 
-pytestmark = pytest.mark.slow  # `make test` downloads no server
+pytestmark = pytest.mark.slow  # the quick tests download no server
 
 
 @pytest.fixture(scope="module")
