@@ -9,15 +9,15 @@ permissions:
 
 jobs:
   test:
-    strategy:
-      matrix:
-        target: [test-all, test-long]
     uses: ./.github/workflows/tests.yaml
     with:
-      target: ${{ matrix.target }}
+      target: test-all
+
+  test-long:
+    uses: ./.github/workflows/long.yaml
 
   release:
-    needs: test
+    needs: [test, test-long]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     permissions:
