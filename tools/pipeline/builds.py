@@ -38,12 +38,10 @@ SYSTEM_PROGRAMS: Final = (GITOPS, PROMTOOL, SSLSCAN)
 ETCDCTL: Final = python("etcdctl", 90, "tests.etcd.support.programs", "etcdctl")
 ETCD_PROGRAMS: Final = (
     ETCDCTL,
-    python("etcd programs", 300, "tests.etcd.support.programs", "servers", "coredns", "kamaji"),
+    python("etcd programs", 900, "tests.etcd.support.programs", "servers", "kubernetes", "coredns", "kamaji"),
     python("etcd client programs", 180, "tests.etcd.clients.programs"),
 )
-ETCD_SUITES: Final = python(
-    "etcd suites", 1100, "tests.etcd.support.programs", "etcd", "kubernetes", "newest-kubernetes", "cilium"
-)
+ETCD_SUITES: Final = python("etcd suites", 660, "tests.etcd.support.programs", "etcd", "newest-kubernetes", "cilium")
 
 
 def list_image_builds(options: Options) -> list[Stage]:

@@ -10,6 +10,7 @@ from tools.pipeline.long_targets import list_control_plane_stages
 from tools.pipeline.stages import Options, Pipeline, SideBySide, Stage, make, python
 
 _SHARED: Final = ("-m", "not slow and not exclusive")
+_KUBERNETES_TESTS: Final = "tests/etcd/test_kubernetes.py"
 _ON_ALL_PROCESSORS: Final = ("-n", "auto", "--maxprocesses", "4", "--dist", "loadfile")
 _TYPES: Final = make("types", 150, "MYPY_CACHE_DIR=build/mypy")  # the compiler beside it uses the default folder
 _TYPES_AND_FUZZING: Final = (_TYPES, suites.uncompiled(make("fuzz-short", 150)))
@@ -121,8 +122,8 @@ def _after(build: Stage, *stages: Stage) -> list[Stage]:
 def _test_rest(options: Options) -> Pipeline:
     """Return all tests that `make test` leaves out, except those of `make test-long`.
 
-    The integration tests and the control plane on a store have short deadlines, so they run alone. The compiler and the
-    chaos run leave a processor idle, which checks the types, fuzzes, and checks the models.
+    The integration tests, Kubernetes' storage tests and the control plane on a store have short deadlines, so they run
+    alone. The compiler and the chaos run each leave a processor idle, for the types, the fuzzers and the models.
     """
     chaos = suites.list_chaos_stages(options, options.pytest("chaos", 330, "tests/chaos", "-m", "not slow"))
     with_compiler = [builds.COMPILED, _compiled_unit_tests(options), _GENERATE]
@@ -143,6 +144,7 @@ def _test_rest(options: Options) -> Pipeline:
         _other_integration_tests(options),
         SideBySide([_local_suites(options)], background=next_builds),
         *_waiting_suites(options),
+        options.pytest("etcd kubernetes", 120, _KUBERNETES_TESTS, "-m", "not slow"),
         *_control_plane_smoke(options),
         SideBySide([chaos], background=[python("models", 300, "tests.models", "except", suites.LARGEST_MODEL)]),
     ]
@@ -159,7 +161,7 @@ def _waiting_suites(options: Options) -> Pipeline:
     processes = options.pytest("upgrade processes", 150, "tests/upgrade/processes", "-n", "2", "-m", "not slow")
     upgrade = options.pytest("upgrade cluster", 240, "tests/upgrade/cluster", "-m", "not slow")
     e2e = options.pytest("e2e", 720, "tests/e2e", "-m", "not slow")
-    clients = options.pytest("etcd clients", 360, "tests/etcd", "-m", "not slow")
+    clients = options.pytest("etcd clients", 360, "tests/etcd", f"--ignore={_KUBERNETES_TESTS}", "-m", "not slow")
     with_pods = [
         *options.testbed("upgrade", nodes=1).around(upgrade),
         *_after(builds.BROKER_IMAGE, *_getting_started(options)),
