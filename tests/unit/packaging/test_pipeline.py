@@ -168,7 +168,7 @@ def test_suites_side_by_side_share_no_testbed_and_tests_with_short_deadlines_run
         testbeds = [name for lane in part.lanes for name in {stage.testbed for stage in lane} - {None}]
         assert len(testbeds) == len(set(testbeds))
     alone = {part.name for part in pipeline if isinstance(part, Stage)}
-    assert {"integration", "system exclusive", "control plane"} <= alone
+    assert {"integration", "etcd kubernetes", "system exclusive", "control plane"} <= alone
     [[chaos_lane]] = [part.lanes for part in pipeline if "chaos" in commands_of([part])]
     assert {stage.testbed for stage in chaos_lane} == {"chaos"}
 
