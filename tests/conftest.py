@@ -24,8 +24,27 @@ settings.register_profile("untimed", _PROFILE, deadline=None, suppress_health_ch
 settings.load_profile("untimed")
 
 
-def pytest_configure() -> None:
-    """Refuse to test the compiled replica of older sources."""
+class _EarlyFailures:
+    """Prints each failure at once. A later test that hangs ends the process before pytest's summary."""
+
+    def __init__(self, config: pytest.Config) -> None:
+        self._config = config
+
+    @pytest.hookimpl(trylast=True)
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        if report.failed and (terminal := self._config.pluginmanager.get_plugin("terminalreporter")):
+            terminal.write_line(f"\n{_describe_failure(report)}")
+
+
+def _describe_failure(report: pytest.TestReport) -> str:
+    crash = getattr(report.longrepr, "reprcrash", None)
+    message = crash.message if crash else report.longreprtext
+    return f"{report.nodeid} ({report.when})\n    {' '.join(message.split())[:CRASH_CHARACTERS]}"
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    """Report failures early, and refuse to test the compiled replica of older sources."""
+    config.pluginmanager.register(_EarlyFailures(config))
     if COMPILED:
         try:
             require_compiled()
@@ -46,10 +65,7 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     if reports:
         terminalreporter.section("what failed")
     for report in reports:
-        terminalreporter.line(f"{report.nodeid} ({report.when})")
-        crash = getattr(report.longrepr, "reprcrash", None)
-        message = crash.message if crash else report.longreprtext
-        terminalreporter.line(f"    {' '.join(message.split())[:CRASH_CHARACTERS]}")
+        terminalreporter.line(_describe_failure(report))
 
 
 @pytest.fixture
