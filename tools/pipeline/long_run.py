@@ -18,6 +18,7 @@ PRODUCT: Final = (
     *("Dockerfile", "constraints.txt", "pyproject.toml", "setup.py"),
 )
 """The files that users get. A change of the tests or the manual keeps the results."""
+_DOWNLOADED: Final = "console/libraries"  # `make venv` fills it from a lock file, which the digest covers
 PENDING: Final = "pending"
 """In a selection, this word stands for all stages that have not passed."""
 
@@ -53,7 +54,7 @@ def compute_product_digest(checkout: Path) -> str:
 def _list_files(path: Path) -> Iterator[Path]:
     if path.is_file():
         yield path
-    elif path.is_dir() and path.name != "__pycache__" and path.suffix != ".egg-info":
+    elif path.is_dir() and not any(map(path.match, ("__pycache__", "*.egg-info", _DOWNLOADED))):
         for child in path.iterdir():
             yield from _list_files(child)
 

@@ -84,8 +84,9 @@ def test_results_belong_to_the_content_of_the_product_s_files(open_results, sour
     source.write_text("two")
     assert list_passed(open_results()) == []
     source.write_text("one")
-    for name in ("tests/test_app.py", "replica/__pycache__/app.pyc", "replica/app.egg-info/PKG-INFO"):
-        (source.parents[1] / name).parent.mkdir()
+    built = ("replica/__pycache__/app.pyc", "replica/app.egg-info/PKG-INFO", "replica/console/libraries/preact.js")
+    for name in ("tests/test_app.py", *built):
+        (source.parents[1] / name).parent.mkdir(parents=True)
         (source.parents[1] / name).touch()
     assert list_passed(open_results()) == ["a"]
 
