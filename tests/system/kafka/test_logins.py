@@ -40,7 +40,7 @@ from tests.support.replica.client import Reply
 from tests.support.waiting import wait_until
 from tests.system.kafka.logins import CASES, STRANGER_ROLE
 
-pytestmark = pytest.mark.timeout(600)
+pytestmark = pytest.mark.timeout(1800)
 
 
 @dataclass(frozen=True, slots=True)

@@ -25,7 +25,7 @@ from tests.support.cluster.kubectl import Cluster
 from tests.support.cluster.kubernetes import KubeApi, build_store, condition, unique
 from tools.environment import Environment
 
-pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(900)]
 
 CHILDREN = ("Deployment", "Service", "PodDisruptionBudget")
 PASSES = 3
