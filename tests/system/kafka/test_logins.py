@@ -100,6 +100,9 @@ class Replica:
         assert (reply.status, reply.body) == (200, value), (self.case, reply)
         return value
 
+    def await_start(self) -> None:
+        wait_until(self.read_status, what=f"the start of {self.case}", timeout_seconds=4 * DEADLINE_SECONDS)
+
     def await_service(self) -> None:
         wait_until(self.write_and_read, what=f"a write with {self.case}", timeout_seconds=DEADLINE_SECONDS)
 
@@ -142,7 +145,7 @@ def replicas(site: LoginSite, pace: Pace) -> Iterator[list[Replica]]:
                 host = "127." + ".".join(str(1 + secrets.randbelow(254)) for _ in range(3))
                 own = [f"--name={host}", f"--host={host}", f"--peer-address={host}"]
                 replicas.append(Replica(site, name, host, stack.enter_context(site.run(name, words + own, login))))
-            replicas[-1].read_status()  # waits for the start, so that no deadline covers the starts of all stores
+        for_each(replicas, Replica.await_start)  # so that the starts do not use up the deadline of the first write
         for_each(replicas, Replica.await_service)
         yield replicas
 
