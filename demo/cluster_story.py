@@ -101,7 +101,7 @@ class ClusterStory:
         statuses = []
         for pod, port in self._ports.items():
             create = f"{CURL} -si -X PUT -H 'If-None-Match: *' --data-binary {pod} https://localhost:{port}/v1/kv/lock"
-            statuses.append(terminal.run(f"{create} | head -1").split()[1])
+            statuses.append(terminal.run(f"{create} | sed -n 1p").split()[1])
         expect(statuses == ["204", "412", "412"], f"one create succeeds and two fail, but the statuses were {statuses}")
 
     def _lose_leader(self) -> None:
@@ -114,7 +114,7 @@ class ClusterStory:
         before = set(self._pods())
         terminal.run(f"{kubectl} delete pod {leader}")
         put_after = terminal.run(
-            f"{CURL} -si -X PUT --data-binary yes https://localhost:{port}/v1/kv/writable | head -1"
+            f"{CURL} -si -X PUT --data-binary yes https://localhost:{port}/v1/kv/writable | sed -n 1p"
         )
         expect(put_after.startswith("HTTP/1.1 204"), "writes go on with another leader")
         terminal.say("The new pod has no disk. It reads everything from the log.")

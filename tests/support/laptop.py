@@ -12,7 +12,7 @@ from pathlib import Path
 
 from tools.project import REPOSITORY
 
-PROGRAMS = ("bash", "cat", "curl", "env", "grep", "head", "make", "rm", "sed", "wc")
+PROGRAMS = ("bash", "cat", "curl", "env", "grep", "make", "rm", "sed", "wc")
 """macOS has all of them."""
 FILES = ("Makefile", "pyproject.toml", "client/sharedlogkv/commit.py", "demo/*.*", "dist/*", "examples/*", "tools/*.py")
 
