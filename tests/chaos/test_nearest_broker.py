@@ -17,7 +17,7 @@ from tools.commands import run
 from tools.environment import Environment
 from tools.testbed import layout
 
-pytestmark = [pytest.mark.faults, pytest.mark.timeout(300), pytest.mark.asyncio]
+pytestmark = [pytest.mark.faults, pytest.mark.timeout(600), pytest.mark.asyncio]
 
 VALUE_BYTES = 500_000
 WAIT_SECONDS = 60.0

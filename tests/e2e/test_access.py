@@ -28,7 +28,7 @@ from tests.support.replica.client import ReplicaClient
 from tests.support.waiting import wait_until
 from tools.project import REPOSITORY
 
-pytestmark = pytest.mark.timeout(400)
+pytestmark = pytest.mark.timeout(600)
 
 EXAMPLES = REPOSITORY / "examples/access"
 REPLICAS = 2

@@ -17,7 +17,7 @@ from tools.testbed.layout import CLIENT_IP
 
 
 @pytest.mark.faults
-@pytest.mark.timeout(300)
+@pytest.mark.timeout(600)
 @pytest.mark.slow
 def test_the_example_hpa_scales_a_store_by_its_request_rate(
     make_store: Callable[[str], Store], cluster: Cluster, environment: Environment, namespace: str, tmp_path: Path

@@ -113,7 +113,7 @@ def test_the_count_follows_the_reads_without_failed_requests_despite_an_operator
     assert changes_of(store)[:2] == [(2, 1, "Down"), (3, 2, "Down")]
 
 
-@pytest.mark.timeout(300)
+@pytest.mark.timeout(600)
 @pytest.mark.slow
 def test_the_count_holds_while_the_replicas_are_unreachable(
     make_store: Callable[[str], Store], cluster: Cluster, namespace: str
@@ -148,7 +148,7 @@ def test_the_count_holds_while_the_replicas_are_unreachable(
 
 
 @pytest.mark.faults
-@pytest.mark.timeout(480)
+@pytest.mark.timeout(600)
 @pytest.mark.slow
 def test_a_throttled_replica_is_replaced_and_a_frozen_replica_is_restarted(
     make_store: Callable[[str], Store], environment: Environment

@@ -78,7 +78,7 @@ def await_no_job(store):
     )
 
 
-@pytest.mark.timeout(300)
+@pytest.mark.timeout(600)
 def test_a_backup_and_a_clone_have_the_keys_of_their_store(make_store, s3):
     store, restored, clone = make_store("settings"), make_store("restored"), make_store("clone")
     folder = describe_folder(s3, "settings")

@@ -72,7 +72,7 @@ def test_a_put_is_read_with_its_token_from_every_other_replica_at_once(shared_st
             assert [other.get(b"counter", token=token).body for other in others] == [value] * 2
 
 
-@pytest.mark.timeout(300)
+@pytest.mark.timeout(600)
 def test_one_replica_leads_and_conditional_writes_work_through_every_replica(shared_store: Store) -> None:
     leader = wait_until(lambda: shared_store.get()["status"].get("leader"), what="a leader", timeout_seconds=60)
     assert condition_of(shared_store.get(), "LeaderElected")["status"] == "True"

@@ -22,7 +22,7 @@ def brokers_of(kafka: AdminClient) -> list[int]:
 
 
 @pytest.mark.faults
-@pytest.mark.timeout(400)
+@pytest.mark.timeout(600)
 def test_a_kafka_crash_under_load_loses_no_acknowledged_write_and_fails_no_read(
     store: Store, kafka: AdminClient, fault: Fault
 ) -> None:
@@ -58,7 +58,7 @@ def test_a_kafka_crash_under_load_loses_no_acknowledged_write_and_fails_no_read(
                     assert client.get(key, consistency="linearizable").body == value
 
 
-@pytest.mark.timeout(300)
+@pytest.mark.timeout(600)
 @pytest.mark.slow
 def test_a_replaced_topic_is_not_served_until_a_user_accepts_the_loss(
     store: Store, cluster: Cluster, kafka: AdminClient

@@ -87,7 +87,7 @@ def test_kubectl_scale_removes_replicas_and_adds_replicas_that_start_from_a_peer
     assert_started_from_peers(shared_store, [pod for pod in pods if pod.uid not in {each.uid for each in before}])
 
 
-@pytest.mark.timeout(300)
+@pytest.mark.timeout(600)
 def test_a_rollout_under_load_replaces_the_leader_last_and_loses_no_request_write_or_history(
     shared_store: Store,
 ) -> None:

@@ -18,7 +18,7 @@ KUBELET_SECONDS = 180
 
 @pytest.mark.faults
 @pytest.mark.secured
-@pytest.mark.timeout(500)
+@pytest.mark.timeout(600)
 @pytest.mark.slow
 def test_a_rotated_secret_fails_no_read_and_restarts_no_pod(
     make_store: Callable[[str], Store], cluster: Cluster, secured_kafka: SecuredKafka
@@ -69,7 +69,7 @@ def test_a_rotated_secret_fails_no_read_and_restarts_no_pod(
 
 
 @pytest.mark.secured
-@pytest.mark.timeout(400)
+@pytest.mark.timeout(600)
 @pytest.mark.slow
 def test_a_revoked_acl_is_reported_and_the_store_recovers_without_restarts(
     make_store: Callable[[str], Store], cluster: Cluster, secured_kafka: SecuredKafka

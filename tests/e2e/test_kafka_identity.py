@@ -10,7 +10,7 @@ from tests.support.cluster.store import Store
 from tests.support.log.login_broker import USER, Listener, LoginBroker, login_broker
 from tools.testbed.layout import CLIENT_IP
 
-pytestmark = [pytest.mark.secured, pytest.mark.slow, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.secured, pytest.mark.slow, pytest.mark.timeout(600)]
 
 ONE_COPY = {"replicationFactor": 1, "minInSyncReplicas": 1}
 

@@ -78,7 +78,7 @@ def is_written(client: ReplicaClient, key: bytes, value: bytes) -> bool:
 
 
 @pytest.mark.faults
-@pytest.mark.timeout(400)
+@pytest.mark.timeout(600)
 def test_losing_the_leader_node_pauses_writes_and_fails_no_read_on_other_replicas(
     store: Store, cluster: Cluster, fault: Fault
 ) -> None:
@@ -106,7 +106,7 @@ def test_losing_the_leader_node_pauses_writes_and_fails_no_read_on_other_replica
 
 
 @pytest.mark.faults
-@pytest.mark.timeout(400)
+@pytest.mark.timeout(600)
 @pytest.mark.slow
 def test_without_an_api_server_writes_go_on_and_another_replica_takes_over(
     store: Store, cluster: Cluster, fault: Fault

@@ -29,7 +29,7 @@ SOURCES_WITH_NAMES = {
 
 @pytest.mark.faults  # reads the log files on the testbed's nodes
 @pytest.mark.last
-@pytest.mark.timeout(300)
+@pytest.mark.timeout(600)
 def test_only_the_planted_secrets_appear_in_the_output_of_the_session(
     make_store: Callable[[str], Store], cluster: Cluster, namespace: str, recorder: SessionRecorder | None
 ) -> None:

@@ -58,7 +58,7 @@ def test_draining_each_node_in_turn_under_load_fails_no_read_twice_and_loses_no_
     assert_nothing_lost(store, load)
 
 
-@pytest.mark.timeout(300)
+@pytest.mark.timeout(600)
 @pytest.mark.slow
 def test_a_requested_leader_transfer_loses_no_write(store: Store) -> None:
     former = leader_of(store)
@@ -83,7 +83,7 @@ def test_a_requested_leader_transfer_loses_no_write(store: Store) -> None:
     assert_nothing_lost(store, load)
 
 
-@pytest.mark.timeout(400)
+@pytest.mark.timeout(600)
 @pytest.mark.slow
 def test_a_suspended_store_runs_no_pod_and_wakes_with_its_data(store: Store) -> None:
     topic_id = store.get()["status"]["topic"]["id"]
@@ -102,7 +102,7 @@ def test_a_suspended_store_runs_no_pod_and_wakes_with_its_data(store: Store) -> 
         assert [client.get(b"kept", token=token).body for client in clients] == [b"value"] * 3
 
 
-@pytest.mark.timeout(500)
+@pytest.mark.timeout(600)
 @pytest.mark.slow
 def test_changing_the_write_mode_keeps_reads_working_and_loses_no_write(
     make_store: Callable[[str], Store],

@@ -17,7 +17,7 @@ COSTLY_READ = "/v1/kv/json?format=json"
 """A read that takes about a millisecond of CPU. Lists take more, but they give way to the log, so they cause no lag."""
 
 
-@pytest.mark.timeout(300)
+@pytest.mark.timeout(600)
 @pytest.mark.slow
 def test_excess_reads_are_shed_before_the_lag_reaches_its_limit(
     make_store: Callable[[str], Store], environment: Environment

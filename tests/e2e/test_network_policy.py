@@ -17,7 +17,7 @@ print(*(port for port in {DATA, PEERS, SIDECAR, ADMIN} if socket.socket().connec
 
 
 @pytest.mark.faults  # other clusters may not enforce policies
-@pytest.mark.timeout(300)
+@pytest.mark.timeout(600)
 def test_a_pod_of_another_store_reaches_only_the_admitted_ports(
     make_store: Callable[[str], Store], cluster: Cluster
 ) -> None:

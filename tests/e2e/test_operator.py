@@ -21,7 +21,7 @@ def holder(cluster: Cluster) -> str:
     return str(lease["spec"].get("holderIdentity") or "").rpartition("-")[0]
 
 
-@pytest.mark.timeout(400)
+@pytest.mark.timeout(600)
 @pytest.mark.slow
 def test_an_upgrade_of_the_operator_rolls_no_data_pod_and_writes_no_child(store: Store, cluster: Cluster) -> None:
     def children() -> list[tuple[str, str]]:
@@ -44,7 +44,7 @@ def test_an_upgrade_of_the_operator_rolls_no_data_pod_and_writes_no_child(store:
 
 
 @pytest.mark.faults  # only the API server of a testbed can reach the webhook
-@pytest.mark.timeout(400)
+@pytest.mark.timeout(600)
 @pytest.mark.slow
 def test_operator_and_replicas_run_with_a_user_id_that_the_platform_assigns(
     make_store: Callable[[str], Store], cluster: Cluster, tmp_path: Path

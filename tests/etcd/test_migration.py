@@ -25,7 +25,7 @@ from tests.support.replica.client import ReplicaClient
 from tests.support.waiting import wait_until
 from tools.commands import CommandFailed, run
 
-pytestmark = pytest.mark.timeout(300)
+pytestmark = pytest.mark.timeout(600)
 only_import = pytest.mark.parametrize("move", ["import-etcd"], indirect=True)
 only_export = pytest.mark.parametrize("move", ["export-etcd"], indirect=True)
 

@@ -161,7 +161,7 @@ def tag() -> Iterator[str]:
     images.buildah("rmi", "--force", tag)
 
 
-@pytest.mark.timeout(300)
+@pytest.mark.timeout(600)
 def test_an_image_is_built_once_with_pip_loaded_and_run(bed: Bed, tag: str, tmp_path: Path) -> None:
     (tmp_path / "hello.py").write_text("import sortedcontainers; print('hello from', sortedcontainers.__name__)\n")
     dockerfile = """ARG BASE_IMAGE

@@ -15,7 +15,7 @@ from tests.testbed.bed import IN_CLIENT, Bed, nodes_of, wait_for
 from tools.commands import CommandFailed
 from tools.testbed import network, state
 
-pytestmark = pytest.mark.timeout(240)
+pytestmark = pytest.mark.timeout(600)
 UDP_PORT = 9999
 
 

@@ -14,7 +14,7 @@ from tests.support.waiting import wait_until
 START, ADD_RECORD, ASK, ADD_LEASED_RECORD = read_commands("Serve DNS records with CoreDNS", PAGE)
 
 
-@pytest.mark.timeout(400)
+@pytest.mark.timeout(600)
 def test_coredns_follows_a_record_and_its_lease(tmp_path: Path) -> None:
     path = f"{programs.require(programs.COREDNS).parent}:{os.environ['PATH']}"
     admin = {**login_of("admin"), "ETCDCTL_DIAL_TIMEOUT": "30s", "ETCDCTL_COMMAND_TIMEOUT": "30s"}

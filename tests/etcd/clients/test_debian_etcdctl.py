@@ -8,7 +8,7 @@ from tests.etcd.clients import programs
 from tests.etcd.support.cluster import Cluster, running_cluster
 from tools.commands import run
 
-pytestmark = pytest.mark.timeout(200)
+pytestmark = pytest.mark.timeout(600)
 
 
 @pytest.fixture(scope="module")

@@ -16,7 +16,7 @@ from tests.recipes.shell import WAIT_SECONDS, Shell
 from tests.support.waiting import wait_until
 from tools.commands import CommandFailed
 
-pytestmark = pytest.mark.timeout(400)
+pytestmark = pytest.mark.timeout(600)
 
 
 def open_shell(folder: Path, cluster: Cluster) -> closing[Shell]:

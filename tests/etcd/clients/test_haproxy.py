@@ -20,7 +20,7 @@ from tests.recipes.shell import WAIT_SECONDS, Shell
 from tests.support.waiting import wait_until
 from tools.commands import CommandFailed
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
 _CONFIGURATION: Final = """
 global

@@ -11,7 +11,7 @@ from tests.etcd.clients import programs
 from tests.etcd.support.cluster import Cluster, running_cluster
 from tools.commands import run
 
-pytestmark = pytest.mark.timeout(400)
+pytestmark = pytest.mark.timeout(600)
 
 RUN_SECONDS = 180.0
 

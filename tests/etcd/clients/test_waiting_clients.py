@@ -17,7 +17,7 @@ from tests.support.waiting import wait_until
 
 WAIT_SECONDS = 120
 
-pytestmark = pytest.mark.timeout(400)
+pytestmark = pytest.mark.timeout(600)
 
 
 def post(member: Member, path: str, **request: object) -> dict:

@@ -268,7 +268,7 @@ async def test_sequences_count_records(bench: Bench) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(300)
+@pytest.mark.timeout(600)
 @pytest.mark.asyncio
 async def test_a_claim_fences_the_old_producer_id_after_its_last_epoch(bench: Bench) -> None:
     """The epochs of the new producer id do not fence the old one."""

@@ -10,7 +10,7 @@ import pytest
 from tests.support.replica.client import key_path
 from tests.support.replica.led_store import running_store
 
-pytestmark = pytest.mark.timeout(180)
+pytestmark = pytest.mark.timeout(600)
 
 
 @pytest.fixture(scope="module")

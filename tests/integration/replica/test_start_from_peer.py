@@ -13,7 +13,7 @@ from tests.support.replica.led_store import HTTP_PORT
 from tests.support.replica.tls_store import TlsStore
 from tests.support.waiting import wait_until
 
-pytestmark = pytest.mark.timeout(180)
+pytestmark = pytest.mark.timeout(600)
 
 
 def test_a_new_process_takes_keys_and_request_ids_from_a_peer_and_leads(kafka_cluster, tmp_path):

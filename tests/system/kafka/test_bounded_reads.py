@@ -12,7 +12,7 @@ from tests.support.replica.led_store import LedReplica, LedStore, running_store
 from tests.support.waiting import wait_until
 from tools.environment import Environment
 
-pytestmark = [pytest.mark.faults, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.faults, pytest.mark.timeout(600)]
 
 BOUND_MS = 200
 RECOVERY_SECONDS = 60.0

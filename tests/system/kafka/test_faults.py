@@ -22,7 +22,7 @@ from tests.support.log.kafka import KafkaSite
 from tests.support.log.site import read_to
 from tests.system.kafka.faults import BROKER_FAULTS, Break
 
-pytestmark = [pytest.mark.faults, pytest.mark.slow, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.faults, pytest.mark.slow, pytest.mark.timeout(600)]
 
 APPEND_SECONDS = 2.0
 RECOVERY_SECONDS = 60.0

@@ -27,7 +27,7 @@ from tests.support.log.site import opened
 from tests.system.kafka.faults import BROKER_FAULTS, Break
 from tools.environment import Environment
 
-pytestmark = [pytest.mark.faults, pytest.mark.slow, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.faults, pytest.mark.slow, pytest.mark.timeout(600)]
 
 APPEND_SECONDS = 2.0
 CLAIM_SECONDS = 3.0

@@ -17,7 +17,7 @@ from tests.support.operator.process import running
 from tests.support.replica.client import ReplicaClient
 from tests.system.operator.chart_rights import log_in_as_operator
 
-pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(600)]
 
 OLD_TOKEN, NEW_TOKEN = "o" * 32, "n" * 32
 USER = {

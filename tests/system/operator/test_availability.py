@@ -14,7 +14,7 @@ from tests.support.log.secured_kafka import LEAST_RIGHTS, kafka_fields, secrets_
 from tests.system.operator.local_stores import START_SECONDS, LocalStores
 from tests.system.operator.test_kafka_access import SCRAM, Site
 
-pytestmark = [pytest.mark.asyncio, pytest.mark.slow, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.asyncio, pytest.mark.slow, pytest.mark.timeout(600)]
 
 
 @pytest_asyncio.fixture

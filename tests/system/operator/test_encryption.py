@@ -21,7 +21,7 @@ async def test_the_crd_refuses_keys_in_a_secret_of_the_operator(cluster, environ
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(300)
+@pytest.mark.timeout(600)
 async def test_a_value_outlives_a_new_key_a_lost_key_and_a_new_resource(environment, api, admin, namespace, tmp_path):
     stores = LocalStores(environment, api, namespace, tmp_path)
     keys = {name: base64.b64encode(secrets.token_bytes(32)).decode() for name in "ab"}

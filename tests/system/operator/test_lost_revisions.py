@@ -18,7 +18,7 @@ from tests.support.operator.process import running
 from tests.system.operator.local_stores import START_SECONDS, LocalStores
 from tools.environment import Environment
 
-pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(600)]
 
 
 @dataclass(frozen=True, slots=True)

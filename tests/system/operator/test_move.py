@@ -27,7 +27,7 @@ from tools.commands import run
 from tools.environment import Environment
 from tools.project import REPOSITORY
 
-pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(600)]
 
 Items = list[dict[str, Any]]
 

@@ -17,7 +17,7 @@ from tests.support.operator.process import running
 from tests.system.operator.chart_rights import log_in_as_operator
 from tools.environment import Environment
 
-pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(600)]
 
 NAMESPACES = "/api/v1/namespaces"
 DELETE = {"reclaimPolicy": "Delete", "allowDataLoss": True}

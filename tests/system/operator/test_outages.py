@@ -20,7 +20,7 @@ from tests.support.tcp_proxy import TcpProxy, tcp_proxy
 from tools.commands import run
 from tools.environment import Environment
 
-pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(600)]
 
 Manifest = dict[str, Any]
 

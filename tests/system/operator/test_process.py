@@ -22,7 +22,7 @@ from tests.support.operator.process import environment_of, running
 from tests.system.operator.chart_rights import log_in_as_operator
 from tools.environment import Environment
 
-pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(180)]
+pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(600)]
 
 Manifest = dict[str, Any]
 

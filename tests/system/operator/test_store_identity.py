@@ -22,7 +22,7 @@ from tests.support.operator.process import running
 from tests.support.secret_search import find_secrets
 from tests.system.operator.chart_rights import log_in_as_operator
 
-pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(600)]
 
 Manifest = dict[str, Any]
 

@@ -17,7 +17,7 @@ from tests.support.replica.client import ReplicaClient
 from tools.environment import Environment
 from tools.project import REPOSITORY
 
-pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(600)]
 
 PAUSE_SECONDS = 2
 

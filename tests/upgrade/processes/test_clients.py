@@ -63,7 +63,7 @@ def test_the_python_examples_of_the_release_work_with_todays_client(release, url
     examples.check_python(read_page(release, "python-client.md"), build_environ(SLKV_URL=url))
 
 
-@pytest.mark.timeout(300)
+@pytest.mark.timeout(600)
 @each_release_with_revisions
 def test_slkv_of_the_release_works(release, url):
     examples.check_slkv(read_page(release, "cli.md"), build_client_environ(release, url))

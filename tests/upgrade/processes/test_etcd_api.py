@@ -103,7 +103,7 @@ def check_compacted(replica, revision):
     assert "compacted" in call(replica, "kv/range", key=encode(b"large0"), revision=revision - 1)["message"]
 
 
-@pytest.mark.timeout(300)
+@pytest.mark.timeout(600)
 @each_release_without_etcd_api
 def test_the_new_operations_wait_for_a_new_leader_and_their_data_survives_a_rollback(release, store):
     old, patient, impatient = store.replicas

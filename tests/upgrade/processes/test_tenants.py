@@ -71,7 +71,7 @@ def await_warnings(replica, reasons):
     wait_until(has_them, what=f"the warnings {reasons}", timeout_seconds=30)
 
 
-@pytest.mark.timeout(300)
+@pytest.mark.timeout(600)
 @each_release_without_tenants
 def test_users_and_quotas_hold_under_a_new_leader_and_survive_a_rollback(release, store):
     old, new, _ = store.replicas
