@@ -31,4 +31,4 @@ def test_one_side_of_a_pair_is_the_median_of_several_pauses_and_the_longest_is_s
         CHANGES[-1], {"ours": [0.4, 2.0, 0.5, 0.3, 0.3, 0.1], "etcd": [1.0, 1.1, 1.9, 1.2, 1.3, 1.4]}
     )
     assert (figure.our_runs, figure.peer_runs) == ([0.5, 0.3], [1.1, 1.3])
-    assert (figure.our_note, figure.peers_note) == ("longest 2.0 s", "longest 1.9 s")
+    assert (figure.our_note, figure.peers_note) == ("longest 2 s", "longest 1.9 s")
