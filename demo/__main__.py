@@ -7,7 +7,7 @@
     python3 -m demo undo            show how a deleted prefix comes back (`make demo-undo`)
     python3 -m demo remove          remove what the demos left
 
-With `--context NAME`, the first and the last command work on that cluster alone, and part one is left out.
+`python3 -m demo --context NAME` shows only part two, on that context of kubectl. `remove` takes the same option.
 
 The cluster of part two is built during part one. This program uses only the standard library, because it starts before
 there is a virtual environment.
@@ -101,7 +101,7 @@ def show_on_context(context: str, image: str | None) -> None:
             installation = Installation(terminal, environment)
             installation.check()
             loader = None if image else find_loader(terminal, environment)
-            terminal.say(f"The demo runs on {context}. `{_build_removal(context)}` removes what it adds.")
+            terminal.say(f"The demo runs on {context}. `{_build_removal_command(context)}` removes what it adds.")
             installation.start_broker()  # the node pulls its image during the build
             if loader:
                 loader.build_and_load(terminal)
@@ -129,7 +129,7 @@ def _lock_checkout() -> Iterator[None]:
         yield
 
 
-def _build_removal(context: str | None) -> str:
+def _build_removal_command(context: str | None) -> str:
     return f"make demo-down CONTEXT={shlex.quote(context)}" if context else "make demo-down"
 
 
@@ -203,7 +203,7 @@ def print_next_steps(own_cluster: Environment | None) -> None:
         f"  {kubectl} port-forward service/{STORE} 8080:443 &",
         f"  {CURL} https://localhost:8080/v1/kv/greeting",
         "",
-        f"Remove it: {_build_removal(own_cluster.context if own_cluster else None)}",
+        f"Remove it: {_build_removal_command(own_cluster.context if own_cluster else None)}",
     ]
     print("\n".join(lines))
 
@@ -271,7 +271,7 @@ def main() -> int:
         return 1
     except KeyboardInterrupt:
         if options.action not in inner_actions:  # the outer program prints this message itself
-            removal = _build_removal(options.context)
+            removal = _build_removal_command(options.context)
             print(f"\nInterrupted. The next run continues with what is built; `{removal}` removes what it started.")
         return 130
     return 0

@@ -25,6 +25,17 @@ def build_command(program: str, environment: Environment, namespace: str) -> str
     return f"{program} {shlex.join(options)}".rstrip()
 
 
+def await_store(terminal: Terminal, kubectl: str, store: str) -> None:
+    """Return when the store is Ready. The hint is for kubernetes-sigs/kind#3713, #3875 and #4193."""
+    patch = json.dumps({"spec": {"networkPolicy": {"enabled": False}}})
+    terminal.await_pods(
+        f"{kubectl} wait --for=condition=Ready slkv/{store}",
+        progress=f"{kubectl} get slkv,pods",
+        hint="On some kernels, kind's NetworkPolicies block probes or DNS. If pods run there but stay unready, type "
+        f"in another shell:\n  {kubectl} patch slkv {store} --type merge --patch '{patch}'",
+    )
+
+
 class ClusterStory:
     """The steps, in order.
 
@@ -64,7 +75,7 @@ class ClusterStory:
         terminal.run_quietly(
             f"{kubectl} scale slkv {STORE} --replicas={REPLICAS}"
         )  # an interrupted demo may have left more
-        terminal.run(f"{kubectl} wait --for=condition=Ready slkv/{STORE} --timeout=10m")
+        await_store(terminal, kubectl, STORE)
         self._await_replicas(REPLICAS)
         terminal.run(f"{kubectl} get slkv")
         terminal.run(f"{kubectl} get pods --selector sharedlog.dev/store={STORE} --output wide")

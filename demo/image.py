@@ -1,11 +1,15 @@
 """Builds the image without compiling, and loads it into kind or minikube.
 
 The nodes tell which program has made the cluster, and under which name. A context's name does not, because users
-rename contexts. The image travels as an archive, because `kind load docker-image` does not find Podman's images.
+rename contexts. Most clusters have the default name, so the context may lead to a namesake on another machine. Only a
+local cluster with the context's CA gets the image.
+
+The image travels as an archive, because `kind load docker-image` does not find Podman's images.
 """
 
 import base64
 import json
+import os
 import re
 import shlex
 import shutil
@@ -24,7 +28,7 @@ IMAGE = f"{DEFAULT_IMAGE}-demo"
 
 @dataclass(frozen=True, slots=True)
 class ImageLoader:
-    """The way into a cluster on this machine.
+    """The commands that bring an image into a cluster on this machine.
 
     Attributes:
         engine: The program that builds the image, such as `docker`.
@@ -55,14 +59,15 @@ class ImageLoader:
             archive = str(Path(folder, "image.tar").absolute())
             step("Save", 10, self.engine, "save", "--output", archive, IMAGE)
             step("Load", 30, *self.load, archive)
-        if self.list_images and IMAGE not in terminal.run_quietly(shlex.join(self.list_images)).split():
+        # Search for a substring, because minikube may put `docker.io/` before a name.
+        if self.list_images and IMAGE not in terminal.run_quietly(shlex.join(self.list_images)):
             raise DemoFailed(
                 f"the cluster lacks {IMAGE} after loading it; is its disk full? (log: {LOGS}/image-load.log)"
             )
 
 
 def find_loader(terminal: Terminal, environment: Environment) -> ImageLoader:
-    """Return the way into the cluster. Nothing is changed.
+    """Return the loader for the named cluster. Nothing is changed.
 
     Raises:
         DemoFailed: A program is missing, or the cluster needs an image from a registry.
@@ -73,29 +78,44 @@ def find_loader(terminal: Terminal, environment: Environment) -> ImageLoader:
             require_programs("kind")
             engine = _find_engine(terminal, [provider])
             kind = ("env", f"KIND_EXPERIMENTAL_PROVIDER={provider}", "kind")
-            if _is_same_cluster(terminal, environment, shlex.join((*kind, "get", "kubeconfig", "--name", name))):
+            if _context_has_ca(terminal, environment, _read_kind_ca(terminal, kind, name)):
                 return ImageLoader(engine, (*kind, "load", "image-archive", "--name", name))
-        elif profile := node["metadata"].get("labels", {}).get("minikube.k8s.io/name"):
+        profile = node["metadata"].get("labels", {}).get("minikube.k8s.io/name")
+        if profile and _context_has_ca(terminal, environment, _read_minikube_ca()):
             require_programs("minikube")
             images = ("minikube", "--profile", profile, "image")
-            if terminal.succeeds(shlex.join((*images, "ls"))):
-                return ImageLoader(_find_engine(terminal, ["docker", "podman"]), (*images, "load"), (*images, "ls"))
+            return ImageLoader(_find_engine(terminal, ["docker", "podman"]), (*images, "load"), (*images, "ls"))
     context, image = shlex.quote(environment.context), "REGISTRY/sharedlogkv:demo"
     raise DemoFailed(
         f"{context} is no kind or minikube cluster of this machine, so the demo cannot load an image into it. "
-        "Nothing was changed. Name an image that the nodes have or can pull:\n\n"
-        f"  docker build --build-arg COMPILE=0 --tag {image} .    # with --platform if the nodes' differs\n"
+        "Nothing was changed. Name an image for the nodes' platform that they have or can pull:\n\n"
+        f"  docker build --build-arg COMPILE=0 --tag {image} .\n"
         f"  docker push {image}\n"
         f"  make demo CONTEXT={context} IMAGE={image}"
     )
 
 
-def _is_same_cluster(terminal: Terminal, environment: Environment, print_kubeconfig: str) -> bool:
-    """Compare the CAs. Most kind clusters have the name `kind`, and the context may lead to another machine."""
-    found = re.search(r"certificate-authority-data: (\S+)", terminal.run_quietly(f"{print_kubeconfig} || true"))
-    get = f"{environment.kubectl} --namespace kube-system get configmap kube-root-ca.crt --output json"
-    trusted = json.loads(terminal.run_quietly(get))["data"]["ca.crt"]
-    return found is not None and base64.b64decode(found[1]).decode().strip() in trusted
+def _context_has_ca(terminal: Terminal, environment: Environment, ca: bytes) -> bool:
+    """Look in the kubeconfig, because a cluster publishes `kube-root-ca.crt` only some seconds after its start."""
+    field = "jsonpath={.clusters[0].cluster.certificate-authority-data}"
+    encoded = terminal.run_quietly(f"{environment.kubectl} config view --minify --flatten --output '{field}'")
+    return bool(ca) and ca.strip() == base64.b64decode(encoded).strip()
+
+
+def _read_kind_ca(terminal: Terminal, kind: Sequence[str], name: str) -> bytes:
+    """Return the CA of the local cluster with this name, or no bytes."""
+    kubeconfig = terminal.run_quietly(f"{shlex.join((*kind, 'get', 'kubeconfig', '--name', name))} || true")
+    found = re.search(r"certificate-authority-data: (\S+)", kubeconfig)
+    return base64.b64decode(found[1]) if found else b""
+
+
+def _read_minikube_ca() -> bytes:
+    """Return the CA that all local profiles share, or no bytes. `MINIKUBE_HOME` is minikube's folder or its parent."""
+    home = Path(os.environ.get("MINIKUBE_HOME") or Path.home())
+    for file in (home / ".minikube/ca.crt", home / "ca.crt"):
+        if file.is_file():
+            return file.read_bytes()
+    return b""
 
 
 def _find_engine(terminal: Terminal, names: Sequence[str]) -> str:

@@ -7,14 +7,15 @@ neither changed nor deleted. So the cluster itself tells what an interrupted dem
 import json
 import re
 import shlex
-import time
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from demo.terminal import LOGS, DemoFailed, Terminal, expect
+from demo.releases import is_older_crd, is_older_operator
+from demo.terminal import LOGS, DemoFailed, Terminal
 from tools.diagnosis import OPERATOR_SELECTOR
 from tools.environment import Environment
+from tools.project import VERSION
 
 Manifest = dict[str, Any]
 
@@ -27,7 +28,6 @@ NAMESPACE = "sharedlogkv-demo"
 """Holds the stores and the broker on a user's cluster, where the namespace `default` may hold anything."""
 BROKER = f"kafka.{NAMESPACE}.svc:9092"
 STORES = ("first-store", "small-store")
-ROLLOUT_SECONDS = 600
 
 
 class Installation:
@@ -51,11 +51,13 @@ class Installation:
                 f"the operator {_describe(operators[0])} does not serve the namespace {NAMESPACE}, and the demo does "
                 "not change it: use another cluster"
             )
-        if not operators and (stores := self._list_other_stores()):
+        if not operators and (stores := self._list_user_stores()):
             raise DemoFailed(
                 f"the demo's operator would take over {_describe(*stores)}: install your operator first, or use "
                 "another cluster"
             )
+        if problem := self._explain_older_release(operators):
+            raise DemoFailed(problem)
 
     def create_namespace(self) -> None:
         """Create the namespace of the stores, unless it exists."""
@@ -71,10 +73,11 @@ class Installation:
         self._await_rollout(NAMESPACE, "statefulset/kafka")
 
     def install_operator(self) -> None:
-        """Install the operator, unless the user has one, or has stores that depend on the demo's."""
+        """Install the operator, or renew an earlier demo's. An operator that the user needs stays unchanged."""
         terminal, operators = self._terminal, self._list_operators()
-        is_in_use = operators and not self._environment.testbed and self._list_other_stores()
-        if is_in_use or not all(map(self._owns, operators)):
+        if problem := self._explain_older_release(operators):  # with `SLKV_KAFKA`, `check` has not run
+            terminal.say(f"The next steps may fail, because {problem}.")
+        if self._must_keep(operators):
             terminal.say("The cluster has an operator already. The demo uses it as it is.")
             terminal.run(f"{self._kubectl} get deployments --all-namespaces --selector {OPERATOR_SELECTOR}")
             return
@@ -88,7 +91,7 @@ class Installation:
     def remove_stores(self) -> None:
         """Delete the demo's stores. Then delete their namespace with the broker, unless another store needs it."""
         kubectl = f"{self._kubectl} --namespace {NAMESPACE}"
-        others = self._list_other_stores()
+        others = self._list_user_stores()
         for store in _without(self._list_stores(), others):
             name = store["metadata"]["name"]
             self._terminal.show(delete := f"{kubectl} delete {CRD} {name} --ignore-not-found --timeout=30s")
@@ -115,14 +118,20 @@ class Installation:
     def _apply(self, name: str, print_manifests: str) -> None:
         """Apply the objects that a command prints, with the label. Leave out those that the user has."""
         run, kubectl = self._terminal.run_quietly, self._kubectl
-        wanted = _parse_objects(run(f"{print_manifests} | {kubectl} label --local --filename - {LABEL}=true -o json"))
+        wanted = self._read_labelled(print_manifests)
         existing = _parse_objects(run(f"{print_manifests} | {kubectl} get --filename - --ignore-not-found -o json"))
         if foreign := [each for each in existing if not self._owns(each)]:
             print(f"Already there, and used unchanged: {_describe(*foreign)}")
         if own := _without(wanted, foreign):
             self._terminal.run(f"{kubectl} apply --server-side --filename {_save(name, own)}")
 
+    def _read_labelled(self, print_manifests: str) -> list[Manifest]:
+        """Return the objects that a command prints, with the label. kubectl parses them, because Python has no YAML."""
+        label = f"{self._kubectl} label --local --filename - {LABEL}=true -o json"
+        return _parse_objects(self._terminal.run_quietly(f"{print_manifests} | {label}"))
+
     def _delete(self, objects: Sequence[Manifest], *, needed_by: Sequence[Manifest]) -> None:
+        """Delete the demo's objects among `objects`, but only if `needed_by` is empty."""
         own = list(filter(self._owns, objects))
         if own and needed_by:
             print(f"Kept for {_describe(*needed_by)}:", *map(_describe, own), sep="\n  ")
@@ -130,14 +139,35 @@ class Installation:
             self._terminal.run(f"{self._kubectl} delete --ignore-not-found --filename {_save('removed', own)}")
 
     def _await_rollout(self, namespace: str, workload: str) -> None:
-        """Wait, and show meanwhile why pods do not start. `kubectl rollout status` does not tell."""
-        status = f"{self._kubectl} --namespace {namespace} rollout status {workload}"
-        self._terminal.show(status)
-        deadline = time.monotonic() + ROLLOUT_SECONDS
-        while not self._terminal.succeeds(f"{status} --timeout=20s"):
-            self._terminal.run(f"{self._kubectl} --namespace {namespace} get {workload.partition('/')[0]},pods")
-            expect(time.monotonic() < deadline, f"{workload} is ready within {ROLLOUT_SECONDS} s")
-            time.sleep(2)  # the command fails at once after a Deployment's progress deadline
+        kubectl = f"{self._kubectl} --namespace {namespace}"
+        self._terminal.await_pods(
+            f"{kubectl} rollout status {workload}",
+            progress=f"{kubectl} get {workload.partition('/')[0]},pods",
+            # Older virtual machines announce instructions that the processor lacks: pyca/cryptography#14764.
+            hint=f"`{kubectl} describe pods` tells more. If pods crash on a Mac, update Docker Desktop or Podman.",
+        )
+
+    def _must_keep(self, operators: Sequence[Manifest]) -> bool:
+        """Return whether an operator is the user's, or serves the user's stores."""
+        if not operators or self._environment.testbed:
+            return False
+        return not all(map(self._owns, operators)) or bool(self._list_user_stores())
+
+    def _explain_older_release(self, operators: Sequence[Manifest]) -> str | None:
+        """Return a message if an operator or a CRD is from an older release, and the demo may not replace it."""
+        must_keep = self._must_keep(operators)
+        older = [each for each in operators if must_keep and _serves_demo(each) and is_older_operator(each)]
+        for crd in self._get(f"customresourcedefinition {CRD}"):
+            if must_keep or not self._owns(crd):
+                (wanted,) = (each for each in self._read_labelled(f"cat {MANIFEST}") if each["kind"] == crd["kind"])
+                if is_older_crd(crd, wanted):
+                    older.append(crd)
+        if not older:
+            return None
+        return (
+            f"the cluster has a release before {VERSION} ({_describe(*older)}), and the demo does not change it: "
+            "upgrade it, or use another cluster"
+        )
 
     def _owns(self, manifest: Manifest) -> bool:
         return bool(self._environment.testbed) or LABEL in manifest["metadata"].get("labels", {})
@@ -152,7 +182,7 @@ class Installation:
     def _list_stores(self) -> list[Manifest]:
         return self._get(f"{CRD} --all-namespaces") if self._get(f"customresourcedefinition {CRD}") else []
 
-    def _list_other_stores(self) -> list[Manifest]:
+    def _list_user_stores(self) -> list[Manifest]:
         own = [] if self._is_namespace_taken() else [f"SharedLogKV {NAMESPACE}/{name}" for name in STORES]
         return [store for store in self._list_stores() if _describe(store) not in own]
 

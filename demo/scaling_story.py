@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from demo.cluster_story import EXAMPLE_KAFKA, build_command
+from demo.cluster_story import EXAMPLE_KAFKA, await_store, build_command
 from demo.load import CONNECTIONS
 from demo.terminal import Terminal, expect
 from tools.environment import Environment
@@ -56,7 +56,7 @@ class ScalingStory:
         terminal.run_quietly(f"{kubectl} delete {leftovers} --ignore-not-found --cascade=foreground")
         terminal.run(f"cat {EXAMPLE}")
         terminal.run(f"sed 's/{EXAMPLE_KAFKA}/{self._environment.kafka}/' {EXAMPLE} | {kubectl} apply --filename -")
-        terminal.run(f"{kubectl} wait --for=condition=Ready slkv/{STORE} --timeout=10m")
+        await_store(terminal, kubectl, STORE)
 
     def _write(self) -> None:
         self._terminal.say(f"Writes rise: a pod writes on {CONNECTIONS} connections, as fast as the store answers.")

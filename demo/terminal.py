@@ -14,6 +14,9 @@ from typing import Self
 
 LOGS = Path("build/demo")
 COMMAND_SECONDS = 660
+START_SECONDS = 600
+HINT_SECONDS = 60
+RETRY_SECONDS = 2
 _LINE_EVERY_SECONDS = 15
 _DRAW_EVERY_SECONDS = 0.5
 
@@ -93,6 +96,28 @@ class Terminal:
     def succeeds(self, command: str) -> bool:
         """Run a command without showing anything, and return whether its exit status is 0."""
         return self._capture(command).returncode == 0
+
+    def await_pods(self, wait: str, *, progress: str, hint: str) -> None:
+        """Wait until pods have started, and show their state meanwhile. kubectl's waits do not tell what is wrong.
+
+        Args:
+            wait: A `kubectl wait` or `kubectl rollout status` without a timeout.
+            progress: The command that shows the state.
+            hint: A known cause and its remedy. It is shown once, after `HINT_SECONDS`.
+
+        Raises:
+            DemoFailed: `wait` did not succeed within `START_SECONDS`.
+        """
+        self.show(wait)
+        begin = time.monotonic()
+        while not self.succeeds(f"{wait} --timeout=20s"):
+            self.run(progress)
+            spent_seconds = time.monotonic() - begin
+            if hint and spent_seconds >= HINT_SECONDS:
+                self.say(hint)
+                hint = ""
+            expect(spent_seconds < START_SECONDS, f"`{wait}` succeeds within {START_SECONDS} s")
+            time.sleep(RETRY_SECONDS)  # `rollout status` fails at once after a Deployment's progress deadline
 
     def start_port_forward(self, command: str) -> int:
         """Show and start a `kubectl port-forward` in the background, and return its local port when it forwards.

@@ -67,7 +67,7 @@ spec:
       initContainers:
         # Kafka refuses to start on a folder that was never formatted.
         - name: format
-          image: apache/kafka:4.3.1
+          image: docker.io/apache/kafka:4.3.1
           command: [java, -Xmx128m, -cp, /opt/kafka/libs/*, kafka.tools.StorageTool]
           args: [format, --ignore-formatted, --cluster-id=c2hhcmVkbG9na3YtZGVtbw, --config=/config/server.properties]
           resources: &resources
@@ -87,7 +87,7 @@ spec:
               mountPath: /data
       containers:
         - name: kafka
-          image: apache/kafka:4.3.1
+          image: docker.io/apache/kafka:4.3.1
           # The level of log4j's default configuration, which writes to the standard output.
           command: [java, -Xmx384m, -Dlog4j2.level=INFO, -cp, /opt/kafka/libs/*, kafka.Kafka]
           args: [/config/server.properties]

@@ -55,6 +55,22 @@ def test_a_failed_step_names_its_last_line_and_its_log(tmp_path: Path) -> None:
     assert str(failed.value) == f"Install failed: reason (log: {log})"
 
 
+def test_a_slow_start_shows_the_state_each_time_and_the_hint_once(tmp_path, monkeypatch, capfd):
+    monkeypatch.setattr("demo.terminal.HINT_SECONDS", 0)
+    monkeypatch.setattr("demo.terminal.RETRY_SECONDS", 0)
+    third_try = f"printf x >> {tmp_path}/tries; grep -q xxx {tmp_path}/tries && true"
+    with Terminal({}) as terminal:
+        terminal.await_pods(third_try, progress="echo Pending", hint="Add memory.")
+    lines = capfd.readouterr().out.splitlines()
+    assert (lines.count("Pending"), lines.count("# Add memory.")) == (2, 1)
+
+
+def test_pods_that_never_start_stop_the_demo(monkeypatch):
+    monkeypatch.setattr("demo.terminal.START_SECONDS", 0)
+    with Terminal({}) as terminal, pytest.raises(DemoFailed, match="`false` succeeds within 0 s"):
+        terminal.await_pods("false", progress="true", hint="Add memory.")
+
+
 def test_missing_programs_are_named() -> None:
     require_programs("sh")
     with pytest.raises(DemoFailed, match="please install no-such-program and no-such-tool"):
