@@ -1,14 +1,22 @@
 """The stages of `make test-long`. Only `oldest` and `newest` share a testbed, so other stages can run at once."""
 
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
 from tools.pipeline import builds, suites
 from tools.pipeline.long_run import LongStage
-from tools.pipeline.stages import Options, SideBySide, Stage, make, python
+from tools.pipeline.stages import Options, SideBySide, Stage, Testbed, make, python
 
 _LOCAL_SUITES: Final = ("tests/unit", "tests/property", "tests/integration")
 _ENCRYPTION_TESTS: Final = "tests/e2e/test_encryption.py"
+_E2E_TESTS: Final = ("tests/e2e", f"--ignore={_ENCRYPTION_TESTS}")
+_E2E_SUBJECTS: Final = {
+    "scaling": "test_autoscaling or test_load_shedding.py",
+    "memory": "test_memory_growth.py or test_size_limit.py",
+    "backups": "test_backups.py or test_rescue.py",
+}
+"""Slow end-to-end tests with a stage of their own, as expressions for pytest's `-k`."""
 _HALF_AN_HOUR: Final = ("ARGS=", "SECONDS=1800")  # the run's ARGS are for pytest
 
 
@@ -25,7 +33,7 @@ def list_long_stages(options: Options) -> list[LongStage]:
     all_etcd = options.pytest("etcd encrypted", 2000, "tests/etcd")
     encrypted_etcd = replace(all_etcd, command=("env", "ETCD_ENCRYPTED=1", *all_etcd.command))
     encrypted_chaos = replace(suites.run_all_nemeses(("--encrypted", "--seconds=900")), name="encrypted nemeses")
-    e2e = options.pytest("e2e slow", 4500, "tests/e2e", f"--ignore={_ENCRYPTION_TESTS}", "-m", "slow or last")
+    e2e_needs = (*cluster, builds.ETCDCTL, builds.WRK, builds.S3_SERVER)
     encryption = options.pytest("encryption", 1500, _ENCRYPTION_TESTS)
     system = options.pytest("system slow", 900, "tests/system", "-m", "slow")
     chaos_checks = options.pytest("chaos slow", 1400, "tests/chaos", "-m", "slow")
@@ -39,11 +47,7 @@ def list_long_stages(options: Options) -> list[LongStage]:
         LongStage("newest-python", (builds.VENV, builds.NEWEST_VENV), [suites.on_newest_python(clients)]),
         LongStage("etcd", (*local, *builds.ETCD_PROGRAMS, builds.ETCD_SUITES), [etcd]),
         LongStage("etcd-encrypted", (*local, *builds.ETCD_PROGRAMS, builds.ETCD_SUITES), [encrypted_etcd]),
-        LongStage(
-            "e2e",
-            (*cluster, builds.ETCDCTL, builds.WRK, builds.S3_SERVER),
-            options.testbed("test", nodes=3).around(e2e),
-        ),
+        *_list_slow_e2e_stages(options, "e2e", e2e_needs, options.testbed("test", nodes=3)),
         LongStage("encryption", (*cluster, builds.S3_SERVER), options.testbed("encrypt", nodes=1).around(encryption)),
         LongStage(
             "system", (*local, *builds.SYSTEM_PROGRAMS, builds.TESTBED), options.testbed("system").around(system)
@@ -73,6 +77,18 @@ def list_long_stages(options: Options) -> list[LongStage]:
     ]
 
 
+def _list_slow_e2e_stages(options: Options, name: str, needs: Sequence[Stage], testbed: Testbed) -> list[LongStage]:
+    """Return a stage for each of `_E2E_SUBJECTS`, and one for the other slow tests. Each also searches for leaks."""
+
+    def build(stage_name: str, testbed_name: str, selection: str) -> LongStage:
+        words = (*_E2E_TESTS, "-k", f"({selection}) or test_leaks.py", "-m", "slow or last")
+        tests = options.pytest(f"{stage_name} slow", 1800, *words)
+        return LongStage(stage_name, needs, replace(testbed, name=testbed_name).around(tests))
+
+    subjects = [build(f"{name}-{subject}", testbed.name + subject, files) for subject, files in _E2E_SUBJECTS.items()]
+    return [build(name, testbed.name, f"not ({' or '.join(_E2E_SUBJECTS.values())})"), *subjects]
+
+
 def list_control_plane_stages(options: Options) -> list[LongStage]:
     """Return the long tests of a control plane on a store. The conformance tests also run on etcd, for comparison."""
 
@@ -80,10 +96,7 @@ def list_control_plane_stages(options: Options) -> list[LongStage]:
         path = f"tests/control_plane/test_{name.replace(' ', '_')}.py"
         return options.pytest(f"control plane {name}", budget_seconds, path, *words)
 
-    def e2e(name: str, testbed: str, marks: str) -> LongStage:
-        stage = options.pytest(name.replace("-", " "), 4500, "tests/e2e", f"--ignore={_ENCRYPTION_TESTS}", "-m", marks)
-        return LongStage(name, needs, options.testbed(testbed, nodes=3, storage="store").around(stage))
-
+    e2e = options.pytest("e2e on store", 900, *_E2E_TESTS, "-m", "not slow")
     programs = (builds.ETCDCTL, builds.WRK, builds.CONTROL_PLANE_IMAGES, builds.API_SERVER_LOAD, builds.S3_SERVER)
     needs = (*builds.list_cluster_builds(options), *programs)
     conformance = [
@@ -105,6 +118,6 @@ def list_control_plane_stages(options: Options) -> list[LongStage]:
         LongStage("conformance", (*builds.list_cluster_builds(options), builds.CONFORMANCE), [SideBySide(conformance)]),
         LongStage("tenants", tenants_needs, [suites.with_broker(tests("tenants", 300))]),
         LongStage("control-plane-faults", needs, faults),
-        e2e("e2e-on-store", "onstore", "not slow"),
-        e2e("e2e-slow-on-store", "slowonstore", "slow or last"),
+        LongStage("e2e-on-store", needs, options.testbed("onstore", nodes=3, storage="store").around(e2e)),
+        *_list_slow_e2e_stages(options, "e2e-slow-on-store", needs, options.testbed("slow", nodes=3, storage="store")),
     ]
