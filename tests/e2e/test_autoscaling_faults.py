@@ -161,15 +161,14 @@ def test_a_throttled_replica_is_replaced_and_a_frozen_replica_is_restarted(
     records_per_cpu_second = measure_records_per_cpu_second(environment, measured)
     measured.cluster.kubectl("delete", "slkv", measured.name, namespace=measured.namespace)
     throttled_cpus = max(MIN_THROTTLED_CPUS, MIN_THROTTLED_RECORDS_PER_SECOND / records_per_cpu_second)
-    healthy_cpus = 10 * throttled_cpus
+    healthy_cpus = 5 * throttled_cpus
     print(f"measured {records_per_cpu_second:.0f} records per CPU second; the slow replica gets {throttled_cpus} CPUs")
     cpu_limit = f"{healthy_cpus * 1000:.0f}m"
     first = create(make_store("throttled"), replicas=2, maxReplicas=4, targetLagSeconds=3, cpu=cpu_limit)
     second = create(make_store("frozen"), replicas=2, maxReplicas=4, targetLagSeconds=3)
     slow, neighbour = first.await_pods(2)
     frozen, other = second.await_pods(2)
-    # The throttled replica can apply only half of this rate. A healthy replica needs 20 % of its CPU limit for it
-    # in large batches, as measured. Small batches and a busy machine can double that.
+    # The throttled replica can apply only half of this rate. A healthy replica needs 40 % of its CPU limit for it.
     rate = 2 * throttled_cpus * records_per_cpu_second
     with producing(environment, first, rate=rate), producing(environment, second, rate=500):
         wait_until(
