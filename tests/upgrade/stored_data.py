@@ -66,11 +66,9 @@ def serving(log, mode, program=None, *, options=()):
         status = read_status()
         return status["ready"] and (mode != "Leader" or status["leader"]["leaseHolds"])
 
-    # The first request also connects the replica's writer, which takes seconds on a busy machine.
-    timeouts = ("--read-timeout-seconds", "25", "--write-timeout-seconds", "25")
-    with started(log, mode, program, options=(*timeouts, *options)) as (host, read_status):
+    with started(log, mode, program, options=options) as (host, read_status):
         wait_until(takes_writes, what="a replica that takes writes", timeout_seconds=60)
-        with ReplicaClient(host, HTTP_PORT, timeout_seconds=60) as client:
+        with ReplicaClient(host, HTTP_PORT) as client:
             yield client
 
 
