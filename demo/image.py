@@ -103,7 +103,7 @@ def _context_has_ca(terminal: Terminal, environment: Environment, ca: bytes) -> 
 
 
 def _read_kind_ca(terminal: Terminal, kind: Sequence[str], name: str) -> bytes:
-    """Return the CA of the local cluster with this name, or no bytes."""
+    """Return the CA of the local cluster with this name. If there is none, kind fails, and the CA is empty."""
     kubeconfig = terminal.run_quietly(f"{shlex.join((*kind, 'get', 'kubeconfig', '--name', name))} || true")
     found = re.search(r"certificate-authority-data: (\S+)", kubeconfig)
     return base64.b64decode(found[1]) if found else b""

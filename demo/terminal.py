@@ -98,7 +98,7 @@ class Terminal:
         return self._capture(command).returncode == 0
 
     def await_pods(self, wait: str, *, progress: str, hint: str) -> None:
-        """Wait until pods have started, and show their state meanwhile. kubectl's waits do not tell what is wrong.
+        """Wait until pods have started, and show their state meanwhile, because `kubectl wait` shows no errors.
 
         Args:
             wait: A `kubectl wait` or `kubectl rollout status` without a timeout.
