@@ -181,6 +181,7 @@ def _open_terminal(environment: Environment, namespace: str) -> Iterator[Termina
     Raises:
         DemoFailed: The message names a file with the objects, events and logs of the cluster.
     """
+    LOGS.mkdir(parents=True, exist_ok=True)
     with Terminal({"KUBECONFIG": environment.kubeconfig}) as terminal:
         try:
             yield terminal
@@ -243,7 +244,7 @@ def remove_from_context(context: str) -> None:
 
 
 def _remove_credentials(*others: str) -> None:
-    for saved in (*others, *(f"{store}.{suffix}" for store in STORES for suffix in ("curlrc", "ca.crt"))):
+    for saved in (*others, *(f"{LOGS}/{store}.{suffix}" for store in STORES for suffix in ("curlrc", "ca.crt"))):
         Path(saved).unlink(missing_ok=True)
 
 

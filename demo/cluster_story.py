@@ -7,14 +7,16 @@ import json
 import re
 import shlex
 
-from demo.terminal import DemoFailed, Terminal, expect
+from demo.terminal import LOGS, DemoFailed, Terminal, expect
 from tools.environment import Environment
 
 PROGRAMS = ("kubectl",)
 EXAMPLE = "examples/first-store.yaml"
 EXAMPLE_KAFKA = "kafka.sharedlogkv-kafka.svc:9092"
 STORE = "first-store"
-CURL = f"curl -K {STORE}.curlrc"
+SAVE_CREDENTIALS = f"SAVE_IN={LOGS} examples/save-credentials"
+"""The current folder may have the user's own files for a store of the same name."""
+CURL = f"curl -K {LOGS}/{STORE}.curlrc"
 REPLICAS = 3
 KEYS = 100
 
@@ -49,7 +51,7 @@ class ClusterStory:
         self._terminal = terminal
         self._environment = environment
         self._kubectl = build_command("kubectl", environment, namespace)
-        self._save_credentials = build_command(f"examples/save-credentials {STORE}", environment, namespace)
+        self._save_credentials = build_command(f"{SAVE_CREDENTIALS} {STORE}", environment, namespace)
         self._ports: dict[str, int] = {}  # local port by pod
         self._token = ""
 

@@ -13,9 +13,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from demo.cluster_story import EXAMPLE_KAFKA, await_store, build_command
+from demo.cluster_story import EXAMPLE_KAFKA, SAVE_CREDENTIALS, await_store, build_command
 from demo.load import CONNECTIONS
-from demo.terminal import Terminal, expect
+from demo.terminal import LOGS, Terminal, expect
 from tools.environment import Environment
 
 STORE = "small-store"
@@ -34,7 +34,7 @@ class ScalingStory:
         self._terminal = terminal
         self._environment = environment
         self._kubectl = build_command("kubectl", environment, namespace)
-        self._save_credentials = build_command(f"examples/save-credentials {STORE}", environment, namespace)
+        self._save_credentials = build_command(f"{SAVE_CREDENTIALS} {STORE}", environment, namespace)
 
     def tell(self) -> None:
         """Show everything, and delete the store.
@@ -47,7 +47,7 @@ class ScalingStory:
         self._read()
         self._terminal.say("After five quiet minutes, the operator would remove the new replica. Delete the store.")
         self._terminal.run(f"{self._kubectl} delete slkv {STORE} --wait=false")
-        self._terminal.run_quietly(f"rm {STORE}.curlrc {STORE}.ca.crt")
+        self._terminal.run_quietly(f"rm {LOGS}/{STORE}.curlrc {LOGS}/{STORE}.ca.crt")
 
     def _create_store(self) -> None:
         terminal, kubectl = self._terminal, self._kubectl
@@ -94,7 +94,7 @@ class ScalingStory:
             expect(time.monotonic() < deadline, f"the new replica takes reads within {WAIT_SECONDS} s")
 
     def _sample_loads(self, ports: list[int]) -> Iterator[list[dict[str, float]]]:
-        commands = [f"curl -K {STORE}.curlrc -sSf https://localhost:{port}/status" for port in ports]
+        commands = [f"curl -K {LOGS}/{STORE}.curlrc -sSf https://localhost:{port}/status" for port in ports]
         while True:
             yield [json.loads(self._terminal.run_quietly(command))["load"] for command in commands]
             time.sleep(SAMPLE_SECONDS)

@@ -83,6 +83,8 @@ def nothing_is_left(laptop):
 
 
 def test_the_demo_scales_a_store_and_its_removal_spares_the_users_store(laptop):
+    own_credentials = laptop.folder / "first-store.curlrc"
+    own_credentials.write_text("mine")
     interrupt_demo(laptop, at="rollout status deployment/sharedlogkv")
     shown = laptop.make("demo", CONTEXT)
     assert "at the new one" in shown
@@ -98,7 +100,8 @@ def test_the_demo_scales_a_store_and_its_removal_spares_the_users_store(laptop):
     kubectl("delete slkv mine")
     laptop.make("demo-down", CONTEXT)
     assert "deleted" not in laptop.make("demo-down", CONTEXT)
-    assert not list(laptop.folder.glob("*.curlrc"))
+    assert list(laptop.folder.rglob("*.curlrc")) == [own_credentials]
+    assert own_credentials.read_text() == "mine"
 
 
 def test_the_users_crd_and_namespace_stay_and_a_dead_operator_does_not_block_the_removal(laptop):
