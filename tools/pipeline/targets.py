@@ -14,7 +14,7 @@ _KUBERNETES_TESTS: Final = "tests/etcd/test_kubernetes.py"
 _ON_ALL_PROCESSORS: Final = ("-n", "auto", "--maxprocesses", "4", "--dist", "loadfile")
 _TYPES: Final = make("types", 150, "MYPY_CACHE_DIR=build/mypy")  # the compiler beside it uses the default folder
 _TYPES_AND_FUZZING: Final = (_TYPES, suites.uncompiled(make("fuzz-short", 150)))
-_GENERATE: Final = python("generate", 60, "tools.generate", "--fail-if-changed")  # may wait for the testbed's helm
+_GENERATE: Final = python("generate", 60, "tools.generate", "--fail-if-changed")
 
 STORE_TESTS: Final = (
     "tests/integration/log/test_kafka.py",
@@ -79,12 +79,13 @@ def _other_integration_tests(options: Options) -> Stage:
     return _integration_tests(options, "integration", 400, "tests/integration", *ignored)
 
 
-def _untimed_suites(options: Options) -> list[Stage]:
-    """Return the suites that only compute, in virtual time, and so can run in the background. They need `CHECKERS`."""
-    return [
-        _source_tests(options, "simulator", 600, "tests/simulation", "-n", "2", "--timeout=1800"),
-        _source_tests(options, "property", 600, "tests/property", *_ON_ALL_PROCESSORS),
-    ]
+def _simulator_tests(options: Options) -> Stage:
+    """Return the tests of whole replicas in virtual time. They need `CHECKERS`."""
+    return _source_tests(options, "simulator", 1200, "tests/simulation", "-n", "2", "--timeout=1800")
+
+
+def _property_tests(options: Options) -> Stage:
+    return _source_tests(options, "property", 600, "tests/property", *_ON_ALL_PROCESSORS)
 
 
 def _compiled_unit_tests(options: Options) -> Stage:
@@ -100,7 +101,7 @@ def _local_suites(options: Options) -> list[Stage]:
     """Return the suites of `test-rest` that need no cluster."""
     slow = suites.with_broker(options.pytest("slow", 110, "tests/integration", "-m", "slow", "-n", "2"))
     compiled = [suites.compiled(stage) for stage in (slow, make("recipes", 60), make("console", 60))]
-    return [*compiled, _newest_python_tests(options)]
+    return [_compiled_unit_tests(options), *compiled, _newest_python_tests(options)]
 
 
 def _getting_started(options: Options) -> list[Stage]:
@@ -122,11 +123,10 @@ def _after(build: Stage, *stages: Stage) -> list[Stage]:
 def _test_rest(options: Options) -> Pipeline:
     """Return all tests that `make test` leaves out, except those of `make test-long`.
 
-    The integration tests, Kubernetes' storage tests and the control plane on a store have short deadlines, so they run
-    alone. The compiler and the chaos run each leave a processor idle, for the types, the fuzzers and the models.
+    Kubernetes' storage tests and the control plane on a store have short deadlines, so they run alone. The integration
+    tests have only the compiler beside them, with a low priority. The chaos run leaves a processor idle for the models.
     """
     chaos = suites.list_chaos_stages(options, options.pytest("chaos", 330, "tests/chaos", "-m", "not slow"))
-    with_compiler = [builds.COMPILED, _compiled_unit_tests(options), _GENERATE]
     with_apt = [
         builds.TESTBED,
         builds.SSLSCAN,
@@ -137,12 +137,14 @@ def _test_rest(options: Options) -> Pipeline:
         make("workflows", 60),
     ]
     others = [builds.S3_SERVER, builds.GITOPS, builds.NEWEST_VENV]
+    integration = replace(_other_integration_tests(options), after=(with_apt[-1].name, others[-1].name))
+    compiler = replace(builds.COMPILED, budget_seconds=700)
     next_builds = [*builds.list_image_builds(options), builds.NEWEST_RELEASE_IMAGE, builds.CHECKERS, builds.ETCDCTL]
     return [
         builds.VENV,
-        SideBySide([with_compiler, with_apt, others, _TYPES_AND_FUZZING]),
-        _other_integration_tests(options),
-        SideBySide([_local_suites(options)], background=next_builds),
+        SideBySide([with_apt, others, [*_TYPES_AND_FUZZING, integration]], background=[compiler]),
+        _GENERATE,
+        SideBySide([_local_suites(options)], background=[*next_builds, _property_tests(options)]),
         *_waiting_suites(options),
         options.pytest("etcd kubernetes", 120, _KUBERNETES_TESTS, "-m", "not slow"),
         *_control_plane_smoke(options),
@@ -155,7 +157,7 @@ def _waiting_suites(options: Options) -> Pipeline:
 
     Only the first lane starts pods, which takes both processors for some seconds. The lanes share no testbed, so no
     fault reaches another suite. The background builds the images and programs of the later stages,
-    and then runs the suites without deadlines.
+    and then runs the simulator.
     """
     system_testbed = options.testbed("system")
     processes = options.pytest("upgrade processes", 150, "tests/upgrade/processes", "-n", "2", "-m", "not slow")
@@ -173,7 +175,7 @@ def _waiting_suites(options: Options) -> Pipeline:
     programs = (build for build in builds.ETCD_PROGRAMS if build != builds.ETCDCTL)
     next_builds = [builds.BROKER_IMAGE, *programs, builds.CONTROL_PLANE_IMAGES, builds.CHAOS_PROGRAMS]
     return [
-        SideBySide([with_pods, without_pods], background=[*next_builds, *_untimed_suites(options)]),
+        SideBySide([with_pods, without_pods], background=[*next_builds, _simulator_tests(options)]),
         system_testbed.inside(options.pytest("system exclusive", 150, "tests/system", "-m", "exclusive")),
         *system_testbed.stop(),
     ]
@@ -269,13 +271,13 @@ OWN_CLUSTER_TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
         builds.COMPILED,
         builds.S3_SERVER,
         builds.NEWEST_VENV,
-        _compiled_unit_tests(options),
         _GENERATE,
         make("workflows", 60),
         make("models", 180),
         *_TYPES_AND_FUZZING,
         builds.CHECKERS,
-        *_untimed_suites(options),
+        _simulator_tests(options),
+        _property_tests(options),
         _other_integration_tests(options),
         *_local_suites(options),
         *builds.SYSTEM_PROGRAMS,

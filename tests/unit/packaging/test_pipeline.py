@@ -168,9 +168,16 @@ def test_suites_side_by_side_share_no_testbed_and_tests_with_short_deadlines_run
         testbeds = [name for lane in part.lanes for name in {stage.testbed for stage in lane} - {None}]
         assert len(testbeds) == len(set(testbeds))
     alone = {part.name for part in pipeline if isinstance(part, Stage)}
-    assert {"integration", "etcd kubernetes", "system exclusive", "control plane"} <= alone
+    assert {"etcd kubernetes", "system exclusive", "control plane"} <= alone
     [[chaos_lane]] = [part.lanes for part in pipeline if "chaos" in commands_of([part])]
     assert {stage.testbed for stage in chaos_lane} == {"chaos"}
+
+
+def test_only_the_compiler_runs_beside_the_integration_tests_and_with_a_low_priority():
+    [part] = [part for part in plan("test-rest") if "integration" in commands_of([part])]
+    ends = {lane[-1].name: lane[-1] for lane in part.lanes}
+    assert set(ends.pop("integration").after) == ends.keys()
+    assert [stage.name for stage in part.background] == ["compiled"]
 
 
 def test_lanes_run_at_the_same_time():
