@@ -13,7 +13,7 @@ from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.admin_port import fetch_statuses
 from sharedlogkv.cli.plugin.discovery import RESOURCE, Credentials, StoreResource
 from sharedlogkv.cli.plugin.kubectl import Manifest
-from sharedlogkv.cli.plugin.report import is_ready
+from sharedlogkv.cli.plugin.report import is_ready, is_running
 from sharedlogkv.cli.plugin.rescue.observation import LONGEST_WRITE_SECONDS, Observation
 from sharedlogkv.cli.plugin.rescue.progress import ANNOTATION, Progress, RescueRequest
 from sharedlogkv.client.backups import BackupSource
@@ -92,6 +92,17 @@ class RescuedStore:
     async def resume_writes(self) -> Observation:
         """Return once each replica that answers accepts writes."""
         return await self._set_writes("/writes/resume", "Accepted")
+
+    async def have_pods_changed(self, seen: Observation) -> bool:
+        """Return whether a pod has started or ended since `seen`. A pod that is being deleted gets time to end."""
+        deadline = time.monotonic() + self.timeout_seconds
+        while True:
+            pods = [pod["metadata"] for pod in await self.resource.list_pods() if is_running(pod)]
+            if {pod["name"] for pod in pods} != {*seen.statuses, *seen.silent}:
+                return True
+            if not any("deletionTimestamp" in pod for pod in pods) or time.monotonic() > deadline:
+                return False
+            await asyncio.sleep(POLL_SECONDS)
 
     async def has_ready_pod(self, topic_id: str) -> bool:
         """Return whether pods are Ready, and all of them read this topic."""

@@ -6,6 +6,7 @@ from pathlib import Path
 
 from sharedlogkv.cli.backup.age_keys import AgeKeys, NoIdentity
 from sharedlogkv.cli.backup.file_format import BackupReader, open_writer
+from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.backup.locations import Location
 from sharedlogkv.cli.backup.restore import verify_file
 from sharedlogkv.cli.backup.storage import LocalStorage
@@ -22,6 +23,14 @@ def locate(path: str) -> Location:
     return Location(LocalStorage(), path)
 
 
+def read_header(path: str) -> Header | None:
+    """Return the first line of a rescue's file, or None if there is no such file."""
+    if not Path(path).is_file():
+        return None
+    with LocalStorage().open(path) as content:
+        return BackupReader(content, path).header
+
+
 def find_file(progress: Progress, option: str | None, encryption: EncryptionChange) -> RescueFile:
     """Return the file that `--file` names, or else an interrupted rescue's file, or else a new one.
 
@@ -31,9 +40,7 @@ def find_file(progress: Progress, option: str | None, encryption: EncryptionChan
     secret = progress.file_secret if encryption.was_encrypted or encryption.key else ""
     try:
         path = _choose_path(progress, option, ending=".slkv.age" if secret else ".slkv.gz")
-        if path.is_file():
-            with LocalStorage().open(str(path)) as content:
-                header = BackupReader(content, str(path)).header
+        if header := read_header(str(path)):
             return RescueFile(str(path), header, progress.file_secret if header.is_encrypted else secret)
         if path.exists():
             raise CommandFailed(f"{path} is no regular file; name another one with --file", ExitStatus.USAGE)

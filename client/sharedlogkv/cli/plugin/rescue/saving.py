@@ -1,5 +1,7 @@
 """Stops the writes, and brings all data of the replicas into a verified file."""
 
+from dataclasses import replace
+
 from sharedlogkv.cli.backup.age_keys import AgeKeys
 from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.backup.replicas import MapState
@@ -7,32 +9,54 @@ from sharedlogkv.cli.backup.restore import verify_file
 from sharedlogkv.cli.backup.save import save_replica
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.rescue.cluster import RescuedStore
-from sharedlogkv.cli.plugin.rescue.files import locate
-from sharedlogkv.cli.plugin.rescue.observation import ReplicaCopy, list_gaps, refuse_risks
+from sharedlogkv.cli.plugin.rescue.files import locate, read_header
+from sharedlogkv.cli.plugin.rescue.observation import Observation, ReplicaCopy, list_gaps, refuse_risks
 from sharedlogkv.cli.plugin.rescue.plan import RescuePlan
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import format_count
-from sharedlogkv.client import Unavailable
+from sharedlogkv.client import StoreError, Unavailable
 from sharedlogkv.client.backups import BackupSource
 
 
 async def save_data(store: RescuedStore, plan: RescuePlan, keys: AgeKeys, *, allows_data_loss: bool) -> Header:
-    """Return the first line of the file. The replicas may have changed since the plan, so they are judged again."""
+    """Return the first line of the file.
+
+    A rollout may end the chosen pod, or start one that accepts writes. Then the saving begins again, but only if the
+    log can confirm that the next replica has every write. Otherwise the user must see a new plan.
+    """
+    while True:
+        streams.note("stopping the writes")
+        seen = await store.stop_writes()
+        try:
+            return await _save_best_copy(store, plan, seen, keys, allows_data_loss=allows_data_loss)
+        except (CommandFailed, StoreError):
+            if not (_expects_log(plan) and await store.have_pods_changed(seen)):
+                raise
+        streams.note("a pod has started or ended meanwhile, so the saving begins again")
+        plan = replace(plan, file=plan.file._replace(header=read_header(plan.file.path)))
+
+
+def _expects_log(plan: RescuePlan) -> bool:
+    return isinstance(plan.source, ReplicaCopy) and plan.source.follows_log
+
+
+async def _save_best_copy(
+    store: RescuedStore, plan: RescuePlan, seen: Observation, keys: AgeKeys, *, allows_data_loss: bool
+) -> Header:
+    """Save and verify the file. The replicas may have changed since the plan, so they are judged again."""
 
     def accept(risks: list[str]) -> None:
         refuse_risks(risks, allows_data_loss=allows_data_loss)
         for risk in risks:
             streams.note(f"warning: {risk}")
 
-    streams.note("stopping the writes")
-    seen = await store.stop_writes()
     source, file = seen.choose_source(plan.file.header), locate(plan.file.path)
     accept(seen.list_risks(source))
     if isinstance(source, ReplicaCopy):
         streams.note(f"saving {source.pod}")
         async with store.connect_to_pod(source.pod) as replica:
             await _require_same_map(replica, source)
-            if source.follows_log or (isinstance(plan.source, ReplicaCopy) and plan.source.follows_log):
+            if source.follows_log or _expects_log(plan):
                 accept(await _catch_up(replica))
             await save_replica(replica, file, replaces=plan.file.header is not None, keys=keys)
     header = verify_file(file, keys=keys).header
