@@ -21,8 +21,8 @@ from sharedlogkv.client.backups import BackupSource
 async def save_data(store: RescuedStore, plan: RescuePlan, keys: AgeKeys, *, allows_data_loss: bool) -> Header:
     """Return the first line of the file.
 
-    A rollout may end the chosen pod, or start one that accepts writes. Then the saving begins again, but only if the
-    log can confirm that the next replica has every write. Otherwise the user must see a new plan.
+    A rollout may delete the chosen pod. It may also add a pod whose writes are not stopped. In both cases, the file is
+    saved again, provided that the log can confirm its completeness. Without the log, the user must see a new plan.
     """
     while True:
         streams.note("stopping the writes")
