@@ -27,7 +27,7 @@ class EmptyReplica:
     """A backup source with the revision of `status`, and no keys."""
 
     def __init__(self, name, status):
-        store = {"id": "s", "name": "orders"}
+        store = {"id": status["store"]["id"], "name": "orders"}
         self.document = {**status["store"], "keys": 0, "replica": name, "store": store, "time": "2026-01-01T00:00:00Z"}
 
     async def ask(self, level, accounts=None):
@@ -117,3 +117,11 @@ async def test_a_failure_with_unchanged_pods_is_not_repeated(save):
 
     with pytest.raises(CommandFailed, match="forbidden"):
         await save(Pods(refuse, a=replica(), b=replica()))
+
+
+async def test_a_file_that_another_store_has_saved_since_the_plan_is_kept(save, tmp_path):
+    await save(Pods(lambda pods: None, a=replica(store={"id": "other", "revision": 1, "keys": 0})))
+    before = (tmp_path / "rescue.slkv.gz").read_bytes()
+    with pytest.raises(CommandFailed, match="another store"):
+        await save(Pods(end_pod_a, a=replica(), b=replica()))
+    assert (tmp_path / "rescue.slkv.gz").read_bytes() == before

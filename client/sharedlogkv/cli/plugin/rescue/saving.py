@@ -32,8 +32,12 @@ async def save_data(store: RescuedStore, plan: RescuePlan, keys: AgeKeys, *, all
         except (CommandFailed, StoreError):
             if not (_expects_log(plan) and await store.have_pods_changed(seen)):
                 raise
+        saved = read_header(plan.file.path)
+        if saved is not None and saved.store != plan.source.store:
+            problem = f"{plan.file.path} now has the data of another store"
+            raise CommandFailed(f"{problem}; name another --file", ExitStatus.CONDITION_FAILED)
         streams.note("a pod has started or ended meanwhile, so the saving begins again")
-        plan = replace(plan, file=plan.file._replace(header=read_header(plan.file.path)))
+        plan = replace(plan, file=plan.file._replace(header=saved))
 
 
 def _expects_log(plan: RescuePlan) -> bool:
