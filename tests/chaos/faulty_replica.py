@@ -54,8 +54,8 @@ class LateLog:
 class LateReplica(Replica):
     """Applies the log a little late, so that reads can see what happens in between."""
 
-    def __init__(self, log: SharedLog, **others: Any) -> None:
-        super().__init__(cast(SharedLog, LateLog(log)), **others)
+    def __init__(self, log: SharedLog, *others: Any) -> None:
+        super().__init__(cast(SharedLog, LateLog(log)), *others)
 
 
 class StaleReads(LateReplica):

@@ -63,6 +63,7 @@ def replicas(start_store):
 def test_without_the_log_the_error_names_the_option_that_saves_the_store(start_store, slkv, tmp_path):
     store, file = start_store(write_mode=WriteMode.LEADERLESS, read_timeout_seconds=0.05), tmp_path / "file"
     with_store(store.url, lambda client: client.put("key", "value"))
+    assert slkv(store.url, "get", "key", "--consistency=linearizable").status == 0  # the replica has applied the put
     store.service.broker.fault = Fault.UNREACHABLE
     failed = slkv(store.url, "backup", file, "--timeout=2")
     assert failed.status == ExitStatus.UNAVAILABLE
