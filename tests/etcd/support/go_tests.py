@@ -32,6 +32,8 @@ LOGS: Final = REPOSITORY / "build/log" / ("etcd-encrypted" if IS_ENCRYPTED else 
 _PROCESS_SECONDS: Final = 240
 _ENDS_WITH_US: Final = ("setpriv", "--pdeathsig", "KILL")
 _IS_ROOT: Final = os.geteuid() == 0
+_IN_MEMORY: Final = "/dev/shm"
+"""Where the servers keep their data. Some tests' deadlines assume an etcd without fsync, but a replica always syncs."""
 
 
 @dataclass(frozen=True)
@@ -142,7 +144,7 @@ def _run_process(suite: Suite, cases: Sequence[str], enter: Sequence[str]) -> Ve
     alone = (*enter, *_ENDS_WITH_US, "unshare", "--pid", "--fork", "--kill-child")
     log = LOGS / suite.name / f"{cases[-1]}.log"
     log.parent.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as scratch, log.open("wb") as output:
+    with tempfile.TemporaryDirectory(dir=_IN_MEMORY, ignore_cleanup_errors=True) as scratch, log.open("wb") as output:
         etcd = Path(scratch, "bin/etcd")
         status = subprocess.call(
             (*alone, *suite.wrapper, programs.program_of(suite), *options),
