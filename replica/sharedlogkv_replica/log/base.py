@@ -32,7 +32,7 @@ from typing import Final
 
 from sharedlogkv.kafka.tokens import Outage
 from sharedlogkv_replica.core.records import START, Batch, Entry, LogRecord, Offset, Position, entry_bound_bytes
-from sharedlogkv_replica.errors import LogTruncated, LogUnavailable, RecordTooLarge, ReplicaError
+from sharedlogkv_replica.errors import LogRefused, LogTruncated, LogUnavailable, RecordTooLarge, ReplicaError
 from sharedlogkv_replica.log.continuity import Continuity
 from sharedlogkv_replica.log.counters import FAILURES, LogCounters, outcome_of
 from sharedlogkv_replica.log.fenced_writer import FencedWriter
@@ -50,6 +50,8 @@ REV_HEADER: Final = "slkv-rev"
 USER_HEADER: Final = "slkv-user"
 TIME_HEADER: Final = "slkv-time"
 """Names of the record headers with the user and the first time of a change (`core/records.py`)."""
+
+_QUERY_PAUSE_SECONDS: Final = 0.2
 
 
 @dataclass(frozen=True, slots=True)
@@ -210,7 +212,7 @@ class SharedLog(ABC):
         """Yield the batches of `read`. If the next records were deleted, continue at the log's new beginning.
 
         `counters.deleted_unread_offsets` counts the skipped offsets. If `may_skip` returns False, nothing is skipped.
-        Raises the errors of `read` and of `beginning`.
+        Raises the errors of `read`.
         """
         position = after_record = start  # a reader that connects again continues at `after_record`
         while True:
@@ -223,13 +225,25 @@ class SharedLog(ABC):
                         yield batch
                 return
             except LogTruncated:
-                if not may_skip() or (beginning := await self.beginning()) <= after_record:
+                if not may_skip() or (beginning := await self._wait_for_beginning()) <= after_record:
                     raise
             if beginning > position:
                 self.counters.deleted_unread_offsets += beginning - position
                 position = beginning
                 yield Batch([], position, 0)
             after_record = position
+
+    async def _wait_for_beginning(self) -> Position:
+        """Ask for the log's beginning until it answers, after a reader has raised `LogTruncated`.
+
+        An error of this query must not replace `LogTruncated`. The caller would start a new reader, which may not
+        notice a lost tail once the log has grown past the old position again.
+        """
+        while True:
+            try:
+                return await self.beginning()
+            except (LogRefused, LogUnavailable):
+                await asyncio.sleep(_QUERY_PAUSE_SECONDS)
 
     def note_snapshot(self, own_records: Iterable[LogRecord]) -> None:  # noqa: B027 # a plain log needs none of them
         """Note the store's own records from a peer's snapshot, which `read` will not pass.
