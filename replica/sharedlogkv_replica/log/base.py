@@ -32,7 +32,7 @@ from typing import Final
 
 from sharedlogkv.kafka.tokens import Outage
 from sharedlogkv_replica.core.records import START, Batch, Entry, LogRecord, Offset, Position, entry_bound_bytes
-from sharedlogkv_replica.errors import LogRefused, LogTruncated, LogUnavailable, RecordTooLarge, ReplicaError
+from sharedlogkv_replica.errors import LogTruncated, LogUnavailable, RecordTooLarge, ReplicaError
 from sharedlogkv_replica.log.continuity import Continuity
 from sharedlogkv_replica.log.counters import FAILURES, LogCounters, outcome_of
 from sharedlogkv_replica.log.fenced_writer import FencedWriter
@@ -50,8 +50,6 @@ REV_HEADER: Final = "slkv-rev"
 USER_HEADER: Final = "slkv-user"
 TIME_HEADER: Final = "slkv-time"
 """Names of the record headers with the user and the first time of a change (`core/records.py`)."""
-
-_QUERY_PAUSE_SECONDS: Final = 0.2
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,6 +128,7 @@ class SharedLog(ABC):
         self._continuity = Continuity(name, expected_id=expected_id)
         self._query_timeout_seconds = query_timeout_seconds
         self._closed = False
+        self._truncation: tuple[LogTruncated, Position] | None = None  # with the missing position; see `read_remaining`
 
     @property
     def acknowledged_end(self) -> Position:
@@ -212,38 +211,38 @@ class SharedLog(ABC):
         """Yield the batches of `read`. If the next records were deleted, continue at the log's new beginning.
 
         `counters.deleted_unread_offsets` counts the skipped offsets. If `may_skip` returns False, nothing is skipped.
-        Raises the errors of `read`.
+        Raises the errors of `read` and of `beginning`.
+
+        After `LogTruncated`, `beginning` tells whether the log has lost its beginning or its tail. If that query fails,
+        the next call repeats it before it reads: a new reader can miss a lost tail once the log has grown again.
         """
+        if not may_skip():
+            self._truncation = None  # it concerned a map that the caller has dropped
         position = after_record = start  # a reader that connects again continues at `after_record`
         while True:
-            try:
-                async with aclosing(self.read(position)) as batches:
-                    async for batch in batches:
-                        position = batch.position
-                        if batch.records:
-                            after_record = Position(batch.records[-1][0] + 1)
-                        yield batch
-                return
-            except LogTruncated:
-                if not may_skip() or (beginning := await self._wait_for_beginning()) <= after_record:
-                    raise
+            if self._truncation is None:
+                try:
+                    async with aclosing(self.read(position)) as batches:
+                        async for batch in batches:
+                            position = batch.position
+                            if batch.records:
+                                after_record = Position(batch.records[-1][0] + 1)
+                            yield batch
+                    return
+                except LogTruncated as error:
+                    if not may_skip():
+                        raise
+                    self._truncation = error, after_record
+            truncated, missing = self._truncation
+            beginning = await self.beginning()
+            self._truncation = None
+            if beginning <= missing:  # the tail is lost
+                raise truncated
             if beginning > position:
                 self.counters.deleted_unread_offsets += beginning - position
                 position = beginning
                 yield Batch([], position, 0)
             after_record = position
-
-    async def _wait_for_beginning(self) -> Position:
-        """Ask for the log's beginning until it answers, after a reader has raised `LogTruncated`.
-
-        An error of this query must not replace `LogTruncated`. The caller would start a new reader, which may not
-        notice a lost tail once the log has grown past the old position again.
-        """
-        while True:
-            try:
-                return await self.beginning()
-            except (LogRefused, LogUnavailable):
-                await asyncio.sleep(_QUERY_PAUSE_SECONDS)
 
     def note_snapshot(self, own_records: Iterable[LogRecord]) -> None:  # noqa: B027 # a plain log needs none of them
         """Note the store's own records from a peer's snapshot, which `read` will not pass.

@@ -1,4 +1,4 @@
-"""A reader finds its position gone, and the log fails to tell at once whether it has lost its beginning or its tail."""
+"""`read_remaining`, when the query for the beginning fails once after `LogTruncated`."""
 
 from contextlib import aclosing
 
@@ -27,23 +27,34 @@ class LogWithOutage(FaultyLog):
         return await super()._find_beginning()
 
 
-async def read_first_batch(log, start):
-    await log.open()
-    async with aclosing(log.read_remaining(Position(start), may_skip=lambda: True)) as batches:
+async def read_first_batch(log, start, *, may_skip=True):
+    async with aclosing(log.read_remaining(Position(start), may_skip=lambda: may_skip)) as batches:
         return await anext(batches)
 
 
-async def test_a_lost_tail_is_reported_although_the_log_has_grown_past_it_again(error):
+async def fail_to_read(lose, error, *, start):
+    """Return a log that has lost half of its ten records, after one failed attempt to read it."""
     broker = MemoryBroker()
     broker.append(TEN_ENTRIES)
-    broker.lose_from(Position(5))
+    lose(broker, Position(5))
+    log = LogWithOutage(broker, error)
+    await log.open()
+    with pytest.raises(error):
+        await read_first_batch(log, start)
+    return log
+
+
+async def test_a_lost_tail_is_reported_although_the_log_has_grown_past_it_again(error):
+    log = await fail_to_read(MemoryBroker.lose_from, error, start=10)
     with pytest.raises(LogTruncated):
-        await read_first_batch(LogWithOutage(broker, error), start=10)
-    assert broker.end == 15
+        await read_first_batch(log, start=10)
 
 
 async def test_a_lost_beginning_is_still_skipped(error):
-    broker = MemoryBroker()
-    broker.append(TEN_ENTRIES)
-    broker.delete_before(Position(5))
-    assert (await read_first_batch(LogWithOutage(broker, error), start=2)).position == 5
+    log = await fail_to_read(MemoryBroker.delete_before, error, start=2)
+    assert (await read_first_batch(log, start=2)).position == 5
+
+
+async def test_a_new_replay_is_not_affected(error):
+    log = await fail_to_read(MemoryBroker.lose_from, error, start=10)
+    assert (await read_first_batch(log, start=0, may_skip=False)).position == 15
