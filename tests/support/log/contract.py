@@ -340,8 +340,9 @@ class LogContract:
         log = await opened(site)
         first = await append(log, *numbered(10))
         await site.delete_before(Position(first + 5))
-        with pytest.raises(LogTruncated):
+        with pytest.raises(LogTruncated) as raised:
             await read_to(log, Position(first + 10), start=Position(first + 2))
+        assert raised.type is LogTruncated, "the follower crashes on a class that it does not know"
 
     @pytest.mark.asyncio
     async def test_a_reader_that_may_skip_deleted_records_continues_at_the_new_beginning(self, site: LogSite) -> None:

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from sharedlogkv_replica.core.records import START, Position
+from sharedlogkv_replica.errors import LogTruncated
 from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.kafka.errors import name_of_error
 from sharedlogkv_replica.log.kafka.read.fetch_codec import Fetch, Fetched
@@ -132,8 +133,8 @@ class Fetcher:
             try:
                 fetched = await self._source.fetch(Fetch(self._position, size_bytes, wait_seconds))
             except RecordsDeleted as error:
-                if position != START:
-                    raise
+                if position != START:  # the follower looks errors up by their exact class, and copies them
+                    raise LogTruncated(str(error)) from error
                 self._position = error.beginning
         began, now, is_throttled = self._source.asked_at, self._loop.time(), fetched.pause_seconds > 0
         if is_throttled:
