@@ -9,7 +9,7 @@ from sharedlogkv.cli.backup.age_keys import NO_KEYS
 from sharedlogkv.cli.errors import CommandFailed
 from sharedlogkv.cli.plugin.rescue import cluster
 from sharedlogkv.cli.plugin.rescue.plan import Destination, RescueFile, RescuePlan
-from sharedlogkv.cli.plugin.rescue.saving import save_data
+from sharedlogkv.cli.plugin.rescue.saving import RETRIES, save_data
 from sharedlogkv.client.backups import Content, Present
 from tests.support.rescue_states import replica
 
@@ -106,7 +106,7 @@ async def test_the_next_replica_must_have_the_planned_data(save):
         await save(Pods(end_pod_a, a=replica(7), b=replica(6)))
 
 
-async def test_without_the_log_no_other_replica_is_saved_unasked(save):
+async def test_saving_is_not_retried_without_the_log(save):
     with pytest.raises(CommandFailed, match="pod not found"):
         await save(Pods(end_pod_a, a=replica(detached=True), b=replica(detached=True)))
 
@@ -125,3 +125,23 @@ async def test_a_file_that_another_store_has_saved_since_the_plan_is_kept(save, 
     with pytest.raises(CommandFailed, match="another store"):
         await save(Pods(end_pod_a, a=replica(), b=replica()))
     assert (tmp_path / "rescue.slkv.gz").read_bytes() == before
+
+
+async def test_the_first_file_is_refused_if_all_pods_end_after_a_later_write(save):
+    class EndingPods(Pods):
+        async def list_pods(self):
+            self.statuses.clear()
+            return []
+
+    with pytest.raises(CommandFailed, match="no replica confirms"):
+        await save(EndingPods(lambda pods: pods.statuses.update(b=replica(8, writes="Accepted")), a=replica(7)))
+
+
+async def test_pods_that_keep_changing_end_the_rescue(save):
+    class CrashingPods(Pods):
+        def connect(self, name):
+            self.statuses = {str(int(name) + 1): replica()}
+            raise CommandFailed(f"pod {name} not found")
+
+    with pytest.raises(CommandFailed, match=f"pod {RETRIES} not found"):
+        await save(CrashingPods(None, **{"0": replica()}))

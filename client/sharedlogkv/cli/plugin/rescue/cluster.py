@@ -94,7 +94,7 @@ class RescuedStore:
         return await self._set_writes("/writes/resume", "Accepted")
 
     async def have_pods_changed(self, seen: Observation) -> bool:
-        """Return whether a pod has started or ended since `seen`. A pod that is being deleted gets time to end."""
+        """Return whether a pod has started or ended since `seen`. Wait for terminating pods, up to the timeout."""
         deadline = time.monotonic() + self.timeout_seconds
         while True:
             pods = [pod["metadata"] for pod in await self.resource.list_pods() if is_running(pod)]

@@ -1,6 +1,7 @@
 """Stops the writes, and brings all data of the replicas into a verified file."""
 
 from dataclasses import replace
+from typing import Final
 
 from sharedlogkv.cli.backup.age_keys import AgeKeys
 from sharedlogkv.cli.backup.header import Header
@@ -17,30 +18,35 @@ from sharedlogkv.cli.terminal.text import format_count
 from sharedlogkv.client import StoreError, Unavailable
 from sharedlogkv.client.backups import BackupSource
 
+RETRIES: Final = 10
+"""A pod that keeps crashing must not make a rescue endless, because the writes are stopped."""
+
 
 async def save_data(store: RescuedStore, plan: RescuePlan, keys: AgeKeys, *, allows_data_loss: bool) -> Header:
-    """Return the first line of the file.
+    """Stop the writes, save and verify the file, and return its header.
 
     A rollout may delete the chosen pod. It may also add a pod whose writes are not stopped. In both cases, the file is
-    saved again, provided that the log can confirm its completeness. Without the log, the user must see a new plan.
+    saved again, if the planned replica followed the log. Otherwise this fails, so that the user reviews a new plan.
     """
+    retries = RETRIES if _planned_source_follows_log(plan) else 0
     while True:
         streams.note("stopping the writes")
         seen = await store.stop_writes()
         try:
             return await _save_best_copy(store, plan, seen, keys, allows_data_loss=allows_data_loss)
-        except (CommandFailed, StoreError):
-            if not (_expects_log(plan) and await store.have_pods_changed(seen)):
+        except (CommandFailed, StoreError) as error:
+            if not (retries and await store.have_pods_changed(seen)):
                 raise
+            streams.note(f"saving again, because the pods have changed ({error})")
+        retries -= 1
         saved = read_header(plan.file.path)
-        if saved is not None and saved.store != plan.source.store:
+        if saved is not None and saved != plan.file.header and saved.store != plan.source.store:
             problem = f"{plan.file.path} now has the data of another store"
             raise CommandFailed(f"{problem}; name another --file", ExitStatus.CONDITION_FAILED)
-        streams.note("a pod has started or ended meanwhile, so the saving begins again")
-        plan = replace(plan, file=plan.file._replace(header=saved))
+        plan = replace(plan, file=plan.file._replace(header=saved))  # the next attempt may replace this file
 
 
-def _expects_log(plan: RescuePlan) -> bool:
+def _planned_source_follows_log(plan: RescuePlan) -> bool:
     return isinstance(plan.source, ReplicaCopy) and plan.source.follows_log
 
 
@@ -60,9 +66,11 @@ async def _save_best_copy(
         streams.note(f"saving {source.pod}")
         async with store.connect_to_pod(source.pod) as replica:
             await _require_same_map(replica, source)
-            if source.follows_log or _expects_log(plan):
+            if source.follows_log or _planned_source_follows_log(plan):
                 accept(await _catch_up(replica))
             await save_replica(replica, file, replaces=plan.file.header is not None, keys=keys)
+    elif _planned_source_follows_log(plan):
+        accept([f"no replica confirms that {file.text} has every write"])
     header = verify_file(file, keys=keys).header
     accept(list_gaps(header, planned=plan.source))
     latest = await store.observe()
