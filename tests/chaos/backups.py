@@ -65,6 +65,14 @@ def _unpack(path: Path) -> bytes:
     return gzip.decompress(content)
 
 
+def _count_writes(item: Item, topic: TopicHistory) -> int | None:
+    """Return how often the key was written; None if unfenced leaders have left its revisions out of order."""
+    if not topic.has_leader:
+        return 1
+    change = topic.change_at(item.key, item.version)
+    return None if change is None else change.writes
+
+
 def check_backup(path: Path, topic: TopicHistory) -> list[str]:
     """Return the differences between a backup and the topic, except in groups that another program has written."""
     header, *pages, last = map(json.loads, _unpack(path).splitlines())
@@ -75,7 +83,7 @@ def check_backup(path: Path, topic: TopicHistory) -> list[str]:
         if group_of(item["key"]) not in topic.foreign_groups
     }
     expected = {
-        (item, topic.change_at(item.key, item.version).writes if topic.has_leader else 1)
+        (item, _count_writes(item, topic))
         for group in topic.groups
         if group not in topic.foreign_groups
         for item in topic.items_at(group, revision)
