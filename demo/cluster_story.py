@@ -15,7 +15,7 @@ EXAMPLE = "examples/first-store.yaml"
 EXAMPLE_KAFKA = "kafka.sharedlogkv-kafka.svc:9092"
 STORE = "first-store"
 SAVE_CREDENTIALS = f"SAVE_IN={LOGS} examples/save-credentials"
-"""The current folder may have the user's own files for a store of the same name."""
+"""Saves beside the demo's logs, so that the user's own credentials are not overwritten."""
 CURL = f"curl -K {LOGS}/{STORE}.curlrc"
 REPLICAS = 3
 KEYS = 100

@@ -123,8 +123,8 @@ def _after(build: Stage, *stages: Stage) -> list[Stage]:
 def _test_rest(options: Options) -> Pipeline:
     """Return all tests that `make test` leaves out, except those of `make test-long`.
 
-    Kubernetes' storage tests and the control plane on a store have short deadlines, so they run alone. The integration
-    tests have only the compiler beside them, with a low priority. The chaos run leaves a processor idle for the models.
+    Kubernetes' storage tests and the control plane on a store have short deadlines, so they run alone. Only the
+    low-priority compiler runs beside the integration tests. The chaos run leaves a processor idle for the models.
     """
     chaos = suites.list_chaos_stages(options, options.pytest("chaos", 330, "tests/chaos", "-m", "not slow"))
     with_apt = [

@@ -33,7 +33,7 @@ _PROCESS_SECONDS: Final = 240
 _ENDS_WITH_US: Final = ("setpriv", "--pdeathsig", "KILL")
 _IS_ROOT: Final = os.geteuid() == 0
 _IN_MEMORY: Final = "/dev/shm"
-"""Where the servers keep their data. Some tests' deadlines assume an etcd without fsync, but a replica always syncs."""
+"""Folder for the servers' data. A replica always calls fsync, and some tests' deadlines assume an etcd without it."""
 
 
 @dataclass(frozen=True)
