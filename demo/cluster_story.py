@@ -87,7 +87,7 @@ class ClusterStory:
         terminal.say("The store requires TLS and a token. The operator has put the CA and a token into a Secret.")
         terminal.run(self._save_credentials)
         first, *others = (self._forward(pod) for pod in self._pods())
-        refused = terminal.run(f"curl --cacert {STORE}.ca.crt -si https://localhost:{first}/v1/kv/greeting")
+        refused = terminal.run(f"curl --cacert {LOGS}/{STORE}.ca.crt -si https://localhost:{first}/v1/kv/greeting")
         expect(refused.startswith("HTTP/1.1 401"), "a request without a token is answered with status 401")
         terminal.say("Write through one replica, and read at each of them.")
         put = terminal.run(f"{CURL} -si -X PUT --data-binary 'hello, world' https://localhost:{first}/v1/kv/greeting")
