@@ -9,8 +9,10 @@ It reads a JSON object with `data` in base64, `password`, `cpu_seconds` and `mem
 
 import base64
 import json
+import math
 import resource
 import sys
+import time
 
 from cryptography.exceptions import InternalError, UnsupportedAlgorithm
 from cryptography.hazmat.primitives.asymmetric import ec, ed448, ed25519, rsa
@@ -54,7 +56,9 @@ def main() -> None:
     """Answer the request on the standard input."""
     request = json.load(sys.stdin)
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-    resource.setrlimit(resource.RLIMIT_CPU, (request["cpu_seconds"], request["cpu_seconds"] + 1))
+    # The kernel counts from the start of the process, and Python's imports can take seconds on a slow machine.
+    cpu_limit_seconds = math.ceil(time.process_time()) + request["cpu_seconds"]
+    resource.setrlimit(resource.RLIMIT_CPU, (cpu_limit_seconds, cpu_limit_seconds + 1))
     if sys.platform == "linux":  # macOS does not apply this limit
         resource.setrlimit(resource.RLIMIT_DATA, (request["memory_bytes"], request["memory_bytes"]))
     try:

@@ -137,6 +137,16 @@ def test_a_plain_key_that_takes_minutes_to_check_is_refused(settings: str, monke
     assert "needs more than 1 s to open" in refuse(settings, {**FILES, "slow.pem": pem})
 
 
+def test_a_slow_start_of_python_does_not_count_as_time_to_open_a_key(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "sitecustomize.py").write_text("import time\nwhile time.process_time() < 1.5: pass")
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    monkeypatch.setattr(key_stores, "CPU_SECONDS", 1)
+    text = f"{SSL}ssl.keystore.location=keytool-truststore.p12\nssl.keystore.password=changeit"
+    assert "it may be a trust store" in refuse(text, FILES)
+
+
 def test_a_key_of_another_kind_is_refused() -> None:
     pem = x25519.X25519PrivateKey.generate().private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
     text = f"{SSL}ssl.certificate.location=chain.pem\nssl.key.location=odd.pem"
