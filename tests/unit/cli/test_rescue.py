@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from sharedlogkv.cli.arguments import parse_arguments
+from sharedlogkv.cli.backup.age_keys import NO_KEYS
 from sharedlogkv.cli.backup.header import AccountSummary
 from sharedlogkv.cli.backup.replicas import MapState
 from sharedlogkv.cli.errors import CommandFailed
@@ -20,6 +21,7 @@ from sharedlogkv.cli.plugin.rescue.plan import (
 )
 from sharedlogkv.cli.plugin.rescue.progress import Progress, RescueRequest
 from sharedlogkv.cli.plugin.rescue.screen import format_plan
+from sharedlogkv.cli.plugin.rescue.switch import Switch
 from tests.support.rescue_states import HEADER, MOVE, NEW_FILE, REQUEST, SAVED, build_progress, observe, replica
 
 
@@ -124,12 +126,38 @@ def test_a_saved_file_is_not_replaced_by_a_worse_replica(found):
     assert plan(build_progress(REQUEST), found, file=SAVED).source == HEADER
 
 
+def test_a_file_that_no_command_has_verified_is_a_risk_without_a_replica():
+    interrupted = build_progress(replace(REQUEST, content=""))
+    with pytest.raises(CommandFailed, match=r"no replica confirms .* wait for a Ready pod"):
+        refuse_risks(plan(interrupted, observe(), file=SAVED).risks, allows_data_loss=False)
+    assert plan(interrupted, observe(replica(8)), file=SAVED).risks == []
+    assert plan(build_progress(REQUEST), observe(), file=SAVED).risks == []
+
+
+@pytest.mark.asyncio
+@pytest.mark.parametrize("content", ["", REQUEST.content])
+async def test_taking_a_rescue_over_does_not_verify_its_file(content):
+    progress, written = build_progress(replace(REQUEST, content=content)), []
+
+    class InterruptedStore:
+        async def read_for_update(self):
+            yield progress
+
+        async def write(self, now, request, changes):
+            written.append(request)
+            raise CommandFailed("interrupted")
+
+    with pytest.raises(CommandFailed, match="interrupted"):
+        await Switch(InterruptedStore(), progress, plan(progress, observe(replica(8)), file=SAVED), None).run(NO_KEYS)
+    assert [request.content for request in written] == [content]
+
+
 def test_after_the_switch_the_same_file_goes_into_the_new_topic_or_into_another_one():
     progress, awaiting = build_progress(REQUEST, has_switched=True), observe(replica(0, restore={"state": "Awaited"}))
     renamed = SAVED._replace(path="/copy")
     assert not plan(progress, awaiting, MOVE, renamed).switches
     again = plan(progress, awaiting, {"topic": {"name": "shop.third"}}, renamed)
-    assert (again.switches, again.source) == (True, HEADER)
+    assert (again.switches, again.source, again.risks) == (True, HEADER, [])
 
 
 @pytest.mark.parametrize("other", [replica(8), replica(writes="Accepted")])

@@ -9,7 +9,7 @@ from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.kubectl import Manifest
 from sharedlogkv.cli.plugin.rescue.encryption import STAYS_PLAIN, EncryptionChange
-from sharedlogkv.cli.plugin.rescue.observation import Observation, ReplicaCopy
+from sharedlogkv.cli.plugin.rescue.observation import Observation, ReplicaCopy, describe_unconfirmed_file
 from sharedlogkv.cli.plugin.rescue.patches import apply_patch, build_patch
 from sharedlogkv.cli.plugin.rescue.progress import Progress, describe_content
 
@@ -113,6 +113,9 @@ def build_plan(
     if not changes and _is_topic_gone(progress) and any(each.follows_log for each in seen.copies):
         raise _refuse("the replicas read a topic that the operator can't find; check kafka.bootstrapServers")
     wanted = _choose_spec(progress, changes, needs_new_topic=_has_loss(progress, seen) or encryption.needs_new_topic)
+    risks = seen.list_risks(source)
+    if isinstance(source, Header) and not progress.has_verified(source):
+        risks.append(describe_unconfirmed_file(file.path))
     plan = RescuePlan(
         file,
         source,
@@ -120,7 +123,7 @@ def build_plan(
         switches=True,
         changes=build_patch(spec, wanted),
         undo=build_patch(wanted, spec),
-        risks=seen.list_risks(source),
+        risks=risks,
         encryption=encryption,
     )
     return _add_remains(plan, progress)

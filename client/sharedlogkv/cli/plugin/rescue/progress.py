@@ -155,6 +155,10 @@ class Progress:
         """The spec of the bound topic, with its name."""
         return apply_patch(apply_patch(self.manifest["spec"], self.undo), {"topic": {"name": self.topic["name"]}})
 
+    def has_verified(self, saved: Header) -> bool:
+        """Return whether an earlier command has found this file to have every write. `saved` must be of this rescue."""
+        return self.has_switched or (self.request is not None and self.request.content == describe_content(saved))
+
     def find_condition(self, kind: str) -> Manifest:
         """Return a condition; empty unless the operator has written it for the present spec."""
         condition = find_condition(self.manifest, kind)

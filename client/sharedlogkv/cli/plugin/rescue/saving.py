@@ -11,7 +11,13 @@ from sharedlogkv.cli.backup.save import save_replica
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.rescue.cluster import RescuedStore
 from sharedlogkv.cli.plugin.rescue.files import locate, read_header
-from sharedlogkv.cli.plugin.rescue.observation import Observation, ReplicaCopy, list_gaps, refuse_risks
+from sharedlogkv.cli.plugin.rescue.observation import (
+    Observation,
+    ReplicaCopy,
+    describe_unconfirmed_file,
+    list_gaps,
+    refuse_risks,
+)
 from sharedlogkv.cli.plugin.rescue.plan import RescuePlan
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import format_count
@@ -19,14 +25,14 @@ from sharedlogkv.client import StoreError, Unavailable
 from sharedlogkv.client.backups import BackupSource
 
 RETRIES: Final = 10
-"""A pod that keeps crashing must not make a rescue endless, because the writes are stopped."""
+"""Limit of further attempts to save. The writes are stopped meanwhile, so a crashing pod must not prolong this."""
 
 
 async def save_data(store: RescuedStore, plan: RescuePlan, keys: AgeKeys, *, allows_data_loss: bool) -> Header:
     """Stop the writes, save and verify the file, and return its header.
 
-    A rollout may delete the chosen pod. It may also add a pod whose writes are not stopped. In both cases, the file is
-    saved again, if the planned replica followed the log. Otherwise this fails, so that the user reviews a new plan.
+    A rollout may delete the chosen pod, or add a pod whose writes are not stopped. The file is then saved again, up to
+    `RETRIES` times. If the planned replica did not follow the log, this fails instead, so the user reviews a new plan.
     """
     retries = RETRIES if _planned_source_follows_log(plan) else 0
     while True:
@@ -37,13 +43,18 @@ async def save_data(store: RescuedStore, plan: RescuePlan, keys: AgeKeys, *, all
         except (CommandFailed, StoreError) as error:
             if not (retries and await store.have_pods_changed(seen)):
                 raise
+            plan = _adopt_saved_file(plan)
             streams.note(f"saving again, because the pods have changed ({error})")
         retries -= 1
-        saved = read_header(plan.file.path)
-        if saved is not None and saved != plan.file.header and saved.store != plan.source.store:
-            problem = f"{plan.file.path} now has the data of another store"
-            raise CommandFailed(f"{problem}; name another --file", ExitStatus.CONDITION_FAILED)
-        plan = replace(plan, file=plan.file._replace(header=saved))  # the next attempt may replace this file
+
+
+def _adopt_saved_file(plan: RescuePlan) -> RescuePlan:
+    """Return a plan that may replace the file of the failed attempt. Refuse a file that another store has saved."""
+    saved = read_header(plan.file.path)
+    if saved is None or saved == plan.file.header or saved.store == plan.source.store:
+        return replace(plan, file=plan.file._replace(header=saved))
+    problem = f"{plan.file.path} now has the data of another store"
+    raise CommandFailed(f"{problem}; name another --file", ExitStatus.CONDITION_FAILED)
 
 
 def _planned_source_follows_log(plan: RescuePlan) -> bool:
@@ -70,7 +81,7 @@ async def _save_best_copy(
                 accept(await _catch_up(replica))
             await save_replica(replica, file, replaces=plan.file.header is not None, keys=keys)
     elif _planned_source_follows_log(plan):
-        accept([f"no replica confirms that {file.text} has every write"])
+        accept([describe_unconfirmed_file(file.text)])
     header = verify_file(file, keys=keys).header
     accept(list_gaps(header, planned=plan.source))
     latest = await store.observe()

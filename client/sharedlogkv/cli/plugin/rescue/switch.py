@@ -33,7 +33,8 @@ class Switch:
         self._planned = planned
         self._plan = plan
         self._arguments = arguments
-        content = "" if plan.file.header is None else describe_content(plan.file.header)
+        saved = plan.file.header
+        content = describe_content(saved) if saved is not None and planned.has_verified(saved) else ""
         self._request = RescueRequest(
             planned.topic["id"],
             secrets.token_hex(8),
