@@ -155,7 +155,7 @@ class Migration:
                     return resource, replace(outcome, problem=Finding(Reason.KAFKA_UNAVAILABLE, ROLLOUT_HELD.message))
                 await self._add_owner(identity, await self._list_old_replica_sets(identity))
                 await self._delete(identity, "Deployment", deployment, orphan=True)
-                waiting = Finding(Reason.ROLLING_OUT, "the Deployment of the release b693092 is being replaced")
+                waiting = Finding(Reason.ROLLING_OUT, "the Deployment of the first release is being replaced")
                 return resource, replace(outcome, problem=waiting, requeue_seconds=BUSY_SECONDS)
             replica_sets = await self._list_old_replica_sets(identity)
             await self._add_owner(identity, replica_sets)
@@ -189,7 +189,7 @@ class Migration:
             await self._write_progress(identity, FINISHED, {})
         except (KubeUnavailable, KubeRefused) as error:
             return replace(outcome, problem=_describe_failure(error))
-        event = Event(False, EventReason.MIGRATED.value, "the replicas of the release b693092 were replaced")
+        event = Event(False, EventReason.MIGRATED.value, "the replicas of the first release were replaced")
         is_news = replica_sets or resource.annotations.get(MIGRATION_ANNOTATION) == STARTED
         return replace(outcome, events=(*outcome.events, event)) if is_news else outcome
 
@@ -272,4 +272,4 @@ def _read_name(live: JsonObject) -> str:
 
 
 def _describe_failure(error: KubeUnavailable | KubeRefused) -> Finding:
-    return describe_failure(error, "the replicas of the release b693092 can't be replaced: ")
+    return describe_failure(error, "the replicas of the first release can't be replaced: ")
