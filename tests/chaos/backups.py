@@ -66,7 +66,10 @@ def _unpack(path: Path) -> bytes:
 
 
 def _count_writes(item: Item, topic: TopicHistory) -> int | None:
-    """Return how often the key was written; None if unfenced leaders have left its revisions out of order."""
+    """Return how often the key was written.
+
+    If unfenced leaders have left its revisions out of order, return None. No backup matches that, so it gives a breach.
+    """
     if not topic.has_leader:
         return 1
     change = topic.change_at(item.key, item.version)

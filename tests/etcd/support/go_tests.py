@@ -33,7 +33,7 @@ _PROCESS_SECONDS: Final = 240
 _ENDS_WITH_US: Final = ("setpriv", "--pdeathsig", "KILL")
 _IS_ROOT: Final = os.geteuid() == 0
 _IN_MEMORY: Final = "/dev/shm"
-"""Folder for the servers' data. A replica always calls fsync, and some tests' deadlines assume an etcd without it."""
+"""Holds the servers' data. A replica always calls fsync, but the tests' deadlines assume an etcd that does not."""
 
 
 @dataclass(frozen=True)

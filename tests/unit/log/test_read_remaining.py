@@ -55,6 +55,6 @@ async def test_a_lost_beginning_is_still_skipped(error):
     assert (await read_first_batch(log, start=2)).position == 5
 
 
-async def test_a_new_replay_is_not_affected(error):
+async def test_a_new_replay_forgets_the_lost_tail(error):
     log = await fail_to_read(MemoryBroker.lose_from, error, start=10)
     assert (await read_first_batch(log, start=0, may_skip=False)).position == 15
