@@ -25,7 +25,9 @@ from tests.support.waiting import wait_until
 pytestmark = [pytest.mark.asyncio, pytest.mark.slow, pytest.mark.timeout(600)]
 
 ETCD_PORT = 2379
-TIMEOUT_SECONDS = 5
+SUCCESS_SECONDS = 60
+FAILURE_SECONDS = 5
+"""A client that rejects a certificate keeps trying until its timeout, so an expected failure gets a short one."""
 RELOAD_MESSAGES = "files reloaded", "reload failed; the last good content stays in use"
 
 
@@ -58,14 +60,14 @@ async def start_relay(replica):
     return await asyncio.start_unix_server(relay, f"{HOST}:{ETCD_PORT}")
 
 
-async def list_failing_clients(replica, token):
+async def list_failing_clients(replica, token, timeout_seconds):
     ca_file = "store-admin/ca.crt"
 
     async def run(*words):
         return (await asyncio.to_thread(subprocess.run, words, capture_output=True)).returncode == 0
 
     async def put():
-        options = {"ca_file": ca_file, "server_name": HOST, "timeout_seconds": TIMEOUT_SECONDS}
+        options = {"ca_file": ca_file, "server_name": HOST, "timeout_seconds": timeout_seconds}
         with contextlib.suppress(StoreError):
             async with Store(f"https://{replica.host}:{HTTP_PORT}", bearer_token=token, **options) as store:
                 await store.put("key", b"value")
@@ -73,7 +75,8 @@ async def list_failing_clients(replica, token):
         return False
 
     route = "--noproxy", "*", "--connect-to", f"::{replica.host}:{HTTP_PORT}"
-    login = f"--cacert={ca_file}", f"--user=admin:{token}", f"--dial-timeout={TIMEOUT_SECONDS}s"
+    timeouts = f"--dial-timeout={timeout_seconds}s", f"--command-timeout={timeout_seconds}s"
+    login = f"--cacert={ca_file}", f"--user=admin:{token}", *timeouts
     results = await asyncio.gather(
         put(),
         run("curl", "--fail", *route, "--cacert", ca_file, "--oauth2-bearer", token, f"https://{HOST}/v1/kv"),
@@ -105,12 +108,14 @@ async def test_the_status_agrees_with_real_clients(tmp_path, monkeypatch):
         stack.callback(replica.kill)
         wait_until(lambda: replica.logged("replica started"), what="the start", timeout_seconds=60)
         async with asyncio.timeout(60):
-            while await list_failing_clients(replica, token):  # until the replica leads
+            while await list_failing_clients(replica, token, SUCCESS_SECONDS):  # until the replica leads
                 pass
         for name, case in cases.items():
             put_certificate(world, case.entries)
             await world.reconcile()
             remount(world, tmp_path, replica)
-            failing, reports = await list_failing_clients(replica, token), read_reports(world)
+            reports = read_reports(world)
+            timeout_seconds = FAILURE_SECONDS if INVALID in reports else SUCCESS_SECONDS
+            failing = await list_failing_clients(replica, token, timeout_seconds)
             print(name, failing, reports)
             assert bool(failing) == (INVALID in reports), name
