@@ -128,7 +128,8 @@ class SharedLog(ABC):
         self._continuity = Continuity(name, expected_id=expected_id)
         self._query_timeout_seconds = query_timeout_seconds
         self._closed = False
-        self._truncation: tuple[LogTruncated, Position] | None = None  # with the missing position; see `read_remaining`
+        # An error that `read_remaining` has not classified yet, and the position that the reader lacked.
+        self._truncation: tuple[LogTruncated, Position] | None = None
 
     @property
     def acknowledged_end(self) -> Position:
@@ -213,11 +214,12 @@ class SharedLog(ABC):
         `counters.deleted_unread_offsets` counts the skipped offsets. If `may_skip` returns False, nothing is skipped.
         Raises the errors of `read` and of `beginning`.
 
-        After `LogTruncated`, `beginning` tells whether the log has lost its beginning or its tail. If that query fails,
-        the next call repeats it before it reads: a new reader can miss a lost tail once the log has grown again.
+        After `LogTruncated`, this asks for the log's first offset, to tell deleted old records from a lost tail. If
+        that query fails, the next call repeats it before it reads, because a new reader can miss a lost tail once the
+        log has grown again.
         """
         if not may_skip():
-            self._truncation = None  # it concerned a map that the caller has dropped
+            self._truncation = None  # such a caller has dropped its map, so an earlier truncation no longer applies
         position = after_record = start  # a reader that connects again continues at `after_record`
         while True:
             if self._truncation is None:

@@ -133,7 +133,8 @@ class Fetcher:
             try:
                 fetched = await self._source.fetch(Fetch(self._position, size_bytes, wait_seconds))
             except RecordsDeleted as error:
-                if position != START:  # the follower looks errors up by their exact class, and copies them
+                if position != START:
+                    # Raise the base class, because the follower looks errors up by their exact class, and copies them.
                     raise LogTruncated(str(error)) from error
                 self._position = error.beginning
         began, now, is_throttled = self._source.asked_at, self._loop.time(), fetched.pause_seconds > 0
