@@ -134,6 +134,12 @@ def test_a_file_that_no_command_has_verified_is_a_risk_without_a_replica():
     assert plan(build_progress(REQUEST), observe(), file=SAVED).risks == []
 
 
+def test_the_file_of_a_switched_store_is_verified_also_without_the_annotation():
+    progress, awaiting = build_progress(has_switched=True), observe(replica(0, restore={"state": "Awaited"}))
+    again = plan(progress, awaiting, {"topic": {"name": "shop.third"}}, SAVED)
+    assert (again.switches, again.source, again.risks) == (True, HEADER, [])
+
+
 @pytest.mark.asyncio
 @pytest.mark.parametrize("content", ["", REQUEST.content])
 async def test_taking_a_rescue_over_does_not_verify_its_file(content):

@@ -9,7 +9,7 @@ from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.kubectl import Manifest
 from sharedlogkv.cli.plugin.rescue.encryption import STAYS_PLAIN, EncryptionChange
-from sharedlogkv.cli.plugin.rescue.observation import Observation, ReplicaCopy, describe_unconfirmed_file
+from sharedlogkv.cli.plugin.rescue.observation import Observation, ReplicaCopy, describe_unverified_file
 from sharedlogkv.cli.plugin.rescue.patches import apply_patch, build_patch
 from sharedlogkv.cli.plugin.rescue.progress import Progress, describe_content
 
@@ -115,7 +115,7 @@ def build_plan(
     wanted = _choose_spec(progress, changes, needs_new_topic=_has_loss(progress, seen) or encryption.needs_new_topic)
     risks = seen.list_risks(source)
     if isinstance(source, Header) and not progress.has_verified(source):
-        risks.append(describe_unconfirmed_file(file.path))
+        risks.append(describe_unverified_file(file.path))
     plan = RescuePlan(
         file,
         source,

@@ -156,7 +156,7 @@ class Progress:
         return apply_patch(apply_patch(self.manifest["spec"], self.undo), {"topic": {"name": self.topic["name"]}})
 
     def has_verified(self, saved: Header) -> bool:
-        """Return whether an earlier command has found this file to have every write. `saved` must be of this rescue."""
+        """Return whether an earlier command has verified this rescue's file. A switch always follows a verification."""
         return self.has_switched or (self.request is not None and self.request.content == describe_content(saved))
 
     def find_condition(self, kind: str) -> Manifest:

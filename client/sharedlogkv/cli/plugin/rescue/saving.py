@@ -14,7 +14,7 @@ from sharedlogkv.cli.plugin.rescue.files import locate, read_header
 from sharedlogkv.cli.plugin.rescue.observation import (
     Observation,
     ReplicaCopy,
-    describe_unconfirmed_file,
+    describe_unverified_file,
     list_gaps,
     refuse_risks,
 )
@@ -25,7 +25,7 @@ from sharedlogkv.client import StoreError, Unavailable
 from sharedlogkv.client.backups import BackupSource
 
 RETRIES: Final = 10
-"""Limit of further attempts to save. The writes are stopped meanwhile, so a crashing pod must not prolong this."""
+"""Limit of further attempts to save. Without it, a pod that keeps crashing would stop the writes indefinitely."""
 
 
 async def save_data(store: RescuedStore, plan: RescuePlan, keys: AgeKeys, *, allows_data_loss: bool) -> Header:
@@ -81,7 +81,7 @@ async def _save_best_copy(
                 accept(await _catch_up(replica))
             await save_replica(replica, file, replaces=plan.file.header is not None, keys=keys)
     elif _planned_source_follows_log(plan):
-        accept([describe_unconfirmed_file(file.text)])
+        accept([describe_unverified_file(file.text)])
     header = verify_file(file, keys=keys).header
     accept(list_gaps(header, planned=plan.source))
     latest = await store.observe()
