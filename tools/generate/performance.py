@@ -256,17 +256,20 @@ def _wrap(text: str) -> str:
 
 
 def _format_side(figure: Document, side: str) -> str:
+    """Return the median and its note.
+
+    The longest pause in a note has three digits. The median then gets three too, or it could be rounded above it.
+    """
     note = figure["our_note" if side == "our" else "peers_note"]
-    return _format_median(figure, side) + (f" ({note})" if note else "")
+    median = _format_median(figure, side, extra_digits=1 if note.startswith("longest") else 0)
+    return f"{median} ({note})" if note else median
 
 
-def _format_median(figure: Document, side: str) -> str:
+def _format_median(figure: Document, side: str, *, extra_digits: int = 0) -> str:
     """Return the median and its unit. If a side is better, the number has enough digits to show that."""
-    extra_digits = 0
     if figure["peer_runs"] and find_better_side(figure) != _NO_WINNER:
-        extra_digits = _count_extra_digits(
-            statistics.median(figure["our_runs"]), statistics.median(figure["peer_runs"])
-        )
+        ours, peers = statistics.median(figure["our_runs"]), statistics.median(figure["peer_runs"])
+        extra_digits = max(extra_digits, _count_extra_digits(ours, peers))
     number, unit = _format_number(statistics.median(figure[f"{side}_runs"]), extra_digits), figure["unit"]
     return number + unit if unit.startswith("/") else f"{number} {unit}".strip()
 

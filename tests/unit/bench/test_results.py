@@ -6,7 +6,7 @@ import pytest
 
 from tests.bench.__main__ import main
 from tests.bench.errors import BenchError
-from tests.bench.figures import compare_sides, summarize_runs
+from tests.bench.figures import compare_sides, longest_note, summarize_runs
 from tests.bench.results import Results
 from tools.generate import performance
 from tools.generate.__main__ import PAGES_WITH_FIGURES, fill_tables
@@ -109,6 +109,15 @@ def test_a_row_with_a_winner_shows_different_figures(tmp_path, etcd, ours, cells
     results = publish(tmp_path, compare("failover-freeze", "s", (etcd, ours)))
     assert f"| {cells} | etcd |" in performance.format_headline(results)
     assert f"| {cells} | {ratio} | etcd |" in performance.format_section("leader", results)
+
+
+@pytest.mark.parametrize(
+    ("pauses", "cell"),
+    [([1.55, 1.551, 1.56], "1.55 s (longest 1.56 s)"), ([1.53, 1.541, 1.544], "1.54 s (longest 1.54 s)")],
+)
+def test_a_median_pause_never_looks_longer_than_the_longest(tmp_path, pauses, cell):
+    figure = summarize_runs(pauses, name="kafka-cut", title="", unit="s", our_note=longest_note(pauses))
+    assert performance.format_section("kafka", publish(tmp_path, figure)).endswith(f"| {cell} |")
 
 
 def test_publishing_a_whole_run_replaces_every_figure_and_the_notes_on_other_runs(tmp_path, monkeypatch):
