@@ -128,7 +128,7 @@ def test_a_saved_file_is_not_replaced_by_a_worse_replica(found):
 
 def test_a_file_that_no_command_has_verified_is_a_risk_without_a_replica():
     interrupted = build_progress(replace(REQUEST, content=""))
-    with pytest.raises(CommandFailed, match=r"no replica confirms .* wait for a Ready pod"):
+    with pytest.raises(CommandFailed, match=r"no replica confirms .*a Ready pod can"):
         refuse_risks(plan(interrupted, observe(), file=SAVED).risks, allows_data_loss=False)
     assert plan(interrupted, observe(replica(8)), file=SAVED).risks == []
     assert plan(build_progress(REQUEST), observe(), file=SAVED).risks == []
@@ -141,8 +141,16 @@ def test_the_file_of_a_switched_store_is_verified_also_without_the_annotation():
 
 
 @pytest.mark.asyncio
-@pytest.mark.parametrize("content", ["", REQUEST.content])
-async def test_taking_a_rescue_over_does_not_verify_its_file(content):
+@pytest.mark.parametrize(
+    ("content", "found", "kept"),
+    [
+        ("", observe(replica(7)), ""),
+        (REQUEST.content, observe(), REQUEST.content),
+        (REQUEST.content, observe(replica(7)), REQUEST.content),
+        (REQUEST.content, observe(replica(8)), ""),
+    ],
+)
+async def test_a_takeover_keeps_a_verification_unless_a_replica_is_ahead_of_the_file(content, found, kept):
     progress, written = build_progress(replace(REQUEST, content=content)), []
 
     class InterruptedStore:
@@ -154,8 +162,8 @@ async def test_taking_a_rescue_over_does_not_verify_its_file(content):
             raise CommandFailed("interrupted")
 
     with pytest.raises(CommandFailed, match="interrupted"):
-        await Switch(InterruptedStore(), progress, plan(progress, observe(replica(8)), file=SAVED), None).run(NO_KEYS)
-    assert [request.content for request in written] == [content]
+        await Switch(InterruptedStore(), progress, plan(progress, found, file=SAVED), None).run(NO_KEYS)
+    assert [request.content for request in written] == [kept]
 
 
 def test_after_the_switch_the_same_file_goes_into_the_new_topic_or_into_another_one():

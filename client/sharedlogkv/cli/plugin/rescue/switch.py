@@ -33,8 +33,10 @@ class Switch:
         self._planned = planned
         self._plan = plan
         self._arguments = arguments
-        saved = plan.file.header
-        content = describe_content(saved) if saved is not None and planned.has_verified(saved) else ""
+        saved, content = plan.file.header, ""
+        # If a replica is ahead of the file, a later command must not take the file for verified.
+        if saved is not None and planned.has_verified(saved) and plan.source.revision <= saved.revision:
+            content = describe_content(saved)
         self._request = RescueRequest(
             planned.topic["id"],
             secrets.token_hex(8),
