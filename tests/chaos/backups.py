@@ -68,7 +68,7 @@ def _unpack(path: Path) -> bytes:
 def _count_writes(item: Item, topic: TopicHistory) -> int | None:
     """Return how often the key was written.
 
-    If unfenced leaders have left its revisions out of order, return None. No backup matches that, so it gives a breach.
+    If unfenced leaders have left its revisions out of order, return None, which makes the check report a breach.
     """
     if not topic.has_leader:
         return 1

@@ -258,7 +258,7 @@ def _wrap(text: str) -> str:
 def _format_side(figure: Document, side: str) -> str:
     """Return the median and its note.
 
-    The longest pause in a note has three digits. The median then gets three too, or it could be rounded above it.
+    A median beside its longest pause gets one more digit, like that pause. Otherwise it could be rounded above it.
     """
     note = figure["our_note" if side == "our" else "peers_note"]
     median = _format_median(figure, side, extra_digits=1 if note.startswith("longest") else 0)
