@@ -258,7 +258,8 @@ def _wrap(text: str) -> str:
 def _format_side(figure: Document, side: str) -> str:
     """Return the median and its note.
 
-    A median beside its longest pause gets one more digit, like that pause. Otherwise it could be rounded above it.
+    The note on the longest pause has one more digit than other values. The median beside it gets that digit too.
+    Otherwise rounding could make the median look longer than the longest pause.
     """
     note = figure["our_note" if side == "our" else "peers_note"]
     median = _format_median(figure, side, extra_digits=1 if note.startswith("longest") else 0)

@@ -128,7 +128,7 @@ def test_a_saved_file_is_not_replaced_by_a_worse_replica(found):
 
 def test_a_file_that_no_command_has_verified_is_a_risk_without_a_replica():
     interrupted = build_progress(replace(REQUEST, content=""))
-    with pytest.raises(CommandFailed, match=r"no replica confirms .*a Ready pod can"):
+    with pytest.raises(CommandFailed, match=r"no replica confirms .* wait for a Ready pod"):
         refuse_risks(plan(interrupted, observe(), file=SAVED).risks, allows_data_loss=False)
     assert plan(interrupted, observe(replica(8)), file=SAVED).risks == []
     assert plan(build_progress(REQUEST), observe(), file=SAVED).risks == []

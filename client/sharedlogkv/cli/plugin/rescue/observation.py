@@ -126,7 +126,7 @@ def list_gaps(saved: Header, *, planned: ReplicaCopy | Header) -> list[str]:
 
 def describe_unverified_file(path: str) -> str:
     """Return the risk of a file that an attempt has saved, but has not verified against the replicas."""
-    return f"no replica confirms that {path} has every write (a Ready pod can, if the topic is whole)"
+    return f"no replica confirms that {path} has every write; if the topic is whole, wait for a Ready pod and repeat"
 
 
 def refuse_risks(risks: Sequence[str], *, allows_data_loss: bool) -> None:

@@ -34,7 +34,7 @@ class Switch:
         self._plan = plan
         self._arguments = arguments
         saved, content = plan.file.header, ""
-        # If a replica is ahead of the file, a later command must not take the file for verified.
+        # `content` marks the file as verified. Drop the mark if the planned replica has a later revision.
         if saved is not None and planned.has_verified(saved) and plan.source.revision <= saved.revision:
             content = describe_content(saved)
         self._request = RescueRequest(
