@@ -80,7 +80,7 @@ USER 65532:65532
 EXPOSE 2379 8080 8081 9090
 # The default command runs a replica without Kafka or Kubernetes. Pods set their own command.
 CMD ["sharedlogkv-replica", "--log", "memory:"]
-ARG VERSION=0.4.0
+ARG VERSION=0.5.0
 LABEL org.opencontainers.image.title="SharedLogKV" \
       org.opencontainers.image.description="A key-value store on a shared log, and the Kubernetes operator that runs it" \
       org.opencontainers.image.version="${VERSION}" \

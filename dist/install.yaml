@@ -15,7 +15,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -34,7 +34,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -44,7 +44,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/name: sharedlogkv-operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: 0.4.0
+    app.kubernetes.io/version: 0.5.0
   name: sharedlogkvs.sharedlog.dev
 spec:
   group: sharedlog.dev
@@ -4039,7 +4039,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     rbac.authorization.k8s.io/aggregate-to-view: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
@@ -4057,7 +4057,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
@@ -4077,7 +4077,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   # Lets administrators correct a status by hand when no operator runs.
@@ -4094,7 +4094,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
 rules:
   - apiGroups: [sharedlog.dev]
     resources: [sharedlogkvs]
@@ -4156,7 +4156,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -4177,7 +4177,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
 rules:
   - apiGroups: [""]
     resources: [namespaces]
@@ -4195,7 +4195,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -4219,7 +4219,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -4239,7 +4239,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -4259,7 +4259,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
 spec:
   # One replica holds the Lease and works. The others wait to take over.
   replicas: 2
@@ -4274,7 +4274,7 @@ spec:
         app.kubernetes.io/instance: sharedlogkv
         app.kubernetes.io/component: operator
         app.kubernetes.io/part-of: sharedlogkv
-        app.kubernetes.io/version: "0.4.0"
+        app.kubernetes.io/version: "0.5.0"
     spec:
       serviceAccountName: sharedlogkv
       # Service links would set variables that look like the operator's settings if a Service is named slkv-operator.
@@ -4286,12 +4286,12 @@ spec:
           type: RuntimeDefault
       containers:
         - name: operator
-          image: localhost/sharedlogkv:0.4.0
+          image: localhost/sharedlogkv:0.5.0
           imagePullPolicy: IfNotPresent
           command: [sharedlogkv-operator]
           env:
             - name: SLKV_OPERATOR_REPLICA_IMAGE
-              value: "localhost/sharedlogkv:0.4.0"
+              value: "localhost/sharedlogkv:0.5.0"
             - name: SLKV_OPERATOR_NAMESPACES
               value: ""
             - name: SLKV_OPERATOR_TOPIC_PREFIXES

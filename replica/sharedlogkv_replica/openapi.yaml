@@ -1,7 +1,7 @@
 openapi: 3.1.0
 info:
   title: SharedLogKV
-  version: 0.4.0
+  version: 0.5.0
   summary: A key-value store on a shared log, served by any replica.
   description: |
     Keys and values are bytes. Every replica answers every request. The shared log orders all writes, and each write has a
