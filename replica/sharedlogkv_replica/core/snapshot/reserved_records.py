@@ -20,6 +20,7 @@ from sharedlogkv_replica.core.control_records import (
     BATCH_HEADER_KEY,
     CLAIM_KEY,
     COMPACTION_KEY,
+    NUMBERING_KEY,
     PRODUCER_KEY_PREFIX,
     decode_control_record,
 )
@@ -33,7 +34,8 @@ from sharedlogkv_replica.errors import BadSnapshot
 
 _DECODER: Final = msgspec.msgpack.Decoder(list[tuple[Count, bytes, bytes | None]])
 
-_REPEATED_KEYS: Final = (BATCH_HEADER_KEY, CLAIM_KEY, COMPACTION_KEY)
+_REPEATED_KEYS: Final = (BATCH_HEADER_KEY, CLAIM_KEY, COMPACTION_KEY, NUMBERING_KEY)
+"""A leader writes the last one again if the log has lost all batch headers."""
 _PART_RECORDS: Final = 100
 _RECORD_BYTES: Final = 200  # approximate size of a record
 
