@@ -67,6 +67,7 @@ COMPILED = (
     "core/lease/lease_records",
     "core/lease/lease_timers",
     "core/lease/leases",
+    "core/lost_revisions",
     "core/packed_origins",
     "core/reads/compares",
     "core/reads/completeness",

@@ -4,7 +4,7 @@ There are three families, because the caller must act differently:
     - Mistakes of the user: `ConfigError`, `InvalidToken`, `TokenOfAnotherLog`, `ConsistencyUnavailable`,
       `RecordTooLarge`, `InvalidTransaction`, `TransactionTooLarge`, `LeaseNotFound`, `StoreFull`, `HistoryGone`,
       `LogRefused`, `NoStandby`, `TakeOverRefused`, `AccessDenied`, `InvalidKey`, `ReadOnlyStore`, `NeedsLeaderMode`,
-      `RequestIdReused`, `StateConflict`, `PastOutOfReach`, `InvalidAccount`.
+      `RequestIdReused`, `StateConflict`, `PastOutOfReach`, `InvalidAccount`, `TokenOfLostWrite`.
     - Temporary failures: `NotReady`, `LogUnavailable`, `NoLeader`, `Fenced`, `OutcomeUnknown`, `WaitTimeout`,
       `Overloaded`, `PeerRefused`, `LeaderTooOld`, `BadSnapshot`.
     - The followed log was replaced or lost records: `LogReplaced`, `LogTruncated`.
@@ -32,6 +32,10 @@ class TokenOfAnotherLog(ReplicaError):
 
     def __init__(self, token_log_id: str, log_id: str) -> None:
         super().__init__(f"the token is of log {token_log_id}, and this replica serves {log_id}; discard the token")
+
+
+class TokenOfLostWrite(ReplicaError):
+    """The `SLKV-Token` of a read names a revision that the log has lost."""
 
 
 class ConsistencyUnavailable(ReplicaError):

@@ -93,7 +93,7 @@ class LeaseNotFound(Refused):
 
 
 class LogChanged(Refused):
-    """The store's topic was replaced. All earlier revisions, versions and consistency tokens are invalid."""
+    """The store's topic was replaced, or has lost a state that the client has seen. Discard revisions and tokens."""
 
 
 class HistoryGone(Refused):

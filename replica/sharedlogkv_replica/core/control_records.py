@@ -80,6 +80,12 @@ ACCEPTANCE_KEY: Final = EXTENSION_PREFIX + b"accepted"
 STOP_KEY: Final = EXTENSION_PREFIX + b"stop"
 PLACEMENT_KEY: Final = EXTENSION_PREFIX + b"placement"
 
+BOOKKEEPING_KEYS: Final = (
+    *(CLAIM_KEY, BATCH_HEADER_KEY, PRODUCER_KEY_PREFIX, UNREACHABLE_KEY, PLACEMENT_KEY),
+    *(URL_KEY_PREFIX, DELETIONS_KEY, DIFFERENCE_KEY_PREFIX, LOSS_KEY, SKIP_KEY),
+)
+"""Prefixes of the records by which replicas only coordinate. A map can go on after the log has lost some of them."""
+
 LEADER_VERSION: Final = 6
 """Version of the rules that a leader follows. A claim without a version has version 1."""
 ZERO_BYTE_KEYS_VERSION: Final = 2
@@ -97,6 +103,7 @@ QUOTAS_VERSION: Final = 6
 
 REVISION_LIMIT: Final = 3 << 58
 """Revisions are below this number. It has the 18 digits that the header `slkv-rev` allows, and is below weak ETags."""
+UNKNOWN_REVISION: Final = REVISION_LIMIT - 1
 _REPORTED_REVISION_LIMIT: Final = 1 << 57  # above each restored revision, and with room for skips
 _INTEGER_LIMIT: Final = 1 << 63
 _TIME_LIMIT_MS: Final = 1 << 47  # before the year 10000
@@ -344,17 +351,31 @@ class Restore:
 
 @dataclass(frozen=True, slots=True)
 class LossReport:
-    """Clients may know the revisions up to `revision`, and the log may lack their changes."""
+    """Clients may know the revisions up to `revision`, and the log may lack their changes.
+
+    Attributes:
+        kept_revision: the lost revisions are above this one. `UNKNOWN_REVISION` before an audit has told it.
+        changes: at least so many changes are lost.
+    """
 
     revision: Revision
+    kept_revision: int = UNKNOWN_REVISION
+    changes: int = 0
 
 
 @dataclass(frozen=True, slots=True)
 class RevisionSkip:
-    """The answer to a loss: the store continues at `revision`. `time_ms` is by its writer's clock, since the epoch."""
+    """The answer to a loss: the store continues at `revision`. `time_ms` is by its writer's clock, since the epoch.
+
+    Attributes:
+        changes: see `LossReport`.
+        gaps: for this loss and some earlier ones, the last revision before the lost ones, and the first after them.
+    """
 
     revision: Revision
     time_ms: int
+    changes: int = 0
+    gaps: tuple[tuple[int, int], ...] = ()
 
 
 DeletedSpan: TypeAlias = tuple[bytes, bytes, Revision, Revision]
@@ -404,6 +425,7 @@ class RepairStage(enum.Enum):
     CONFIRMED = "confirmed"
     LACKS = "lacks"
     KEEPS = "keeps"
+    AUDITS = "audits"
 
 
 @dataclass(frozen=True, slots=True)
@@ -607,9 +629,11 @@ def encode_control_record(record: ControlRecord) -> Entry:
         case AccountsCopyPart(entry=entry):
             return entry
         case LossReport(revision=revision):
-            return Entry(LOSS_KEY, orjson.dumps({"revision": revision}))
+            kept = {} if record.kept_revision == UNKNOWN_REVISION else {"keptRevision": record.kept_revision}
+            return Entry(LOSS_KEY, orjson.dumps({"revision": revision, "changes": record.changes, **kept}))
         case RevisionSkip(revision=revision, time_ms=time_ms):
-            return Entry(SKIP_KEY, orjson.dumps({"revision": revision, "timeMs": time_ms}))
+            skip = {"revision": revision, "timeMs": time_ms, "changes": record.changes, "gaps": record.gaps}
+            return Entry(SKIP_KEY, orjson.dumps(skip))
         case DeletionSummary():
             return Entry(DELETIONS_KEY, orjson.dumps(_summary_fields(record)))
 
@@ -748,12 +772,23 @@ def _decode_extension(key: bytes, fields: Mapping[str, object]) -> ControlRecord
     if key == PLACEMENT_KEY:
         return Placement(str(fields["zone"]), str(fields["chosen"]))
     if key == LOSS_KEY:
-        return LossReport(Revision(_integer(fields["revision"], _REPORTED_REVISION_LIMIT)))
+        revision = Revision(_integer(fields["revision"], _REPORTED_REVISION_LIMIT))
+        kept_revision = _revision(fields.get("keptRevision", UNKNOWN_REVISION))
+        return LossReport(revision, kept_revision, _integer(fields.get("changes", 0)))
     if key == SKIP_KEY:
-        return RevisionSkip(_revision(fields["revision"]), _integer(fields["timeMs"], _TIME_LIMIT_MS))
+        return _decode_skip(fields)
     if key == DELETIONS_KEY:
         return _decode_summary(fields)
     return None
+
+
+def _decode_skip(fields: Mapping[str, object]) -> RevisionSkip:
+    items = fields.get("gaps", [])
+    if not isinstance(items, list):
+        raise TypeError("the gaps of a skip must be a list")
+    gaps = tuple((_integer(before), _integer(after)) for before, after in items)
+    time_ms = _integer(fields["timeMs"], _TIME_LIMIT_MS)
+    return RevisionSkip(_revision(fields["revision"]), time_ms, _integer(fields.get("changes", 0)), gaps)
 
 
 def _summary_fields(summary: DeletionSummary) -> dict[str, object]:

@@ -58,7 +58,7 @@ class ChangesEndpoint:
             return Response(200, NO_BUFFERING + JSON_LINES_TYPE + headers, stream=ScanStream(_make_lines(read)))
 
         revisions = [point.revision for point in (after, until) if point is not None and point.revision is not None]
-        return self._pipeline.admit(request, parameters, respond, max(revisions, default=None))
+        return self._pipeline.admit(request, parameters, respond, max(revisions, default=None), reads_history=True)
 
 
 async def _make_lines(read: ChangeRead) -> AsyncGenerator[Lines, None]:

@@ -56,6 +56,8 @@ class FastGet:
             number = token.removeprefix(self._token_prefix)
             if len(number) in (len(token), 0) or len(number) > 18 or not number.isdigit() or int(number) > revision:
                 return None  # malformed, of another log, or not applied yet: the full path decides
+            if self._state.is_lost(int(number)):
+                return None
         if not self._guard.take_request(request):
             return None
         if not self._reads.admit():

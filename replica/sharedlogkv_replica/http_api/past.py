@@ -48,7 +48,7 @@ class PastEndpoint:
         parameters = parse_query(query, _PARAMETERS)
         target = parse_point("at", parameters.get("at", b""))
         respond = functools.partial(self._respond, request, target, parameters)
-        return self._pipeline.admit(request, parameters, respond, target.revision)
+        return self._pipeline.admit(request, parameters, respond, target.revision, reads_history=True)
 
     def _respond(self, request: Request, target: ScanTarget, parameters: Mapping[str, bytes]) -> Response:
         read = self._service.past.open(request, target, listing.parse_range(parameters))

@@ -51,7 +51,7 @@ class ReadEndpoints:
             # A replica that has not reached the client's version would report an older value as a change.
             return self._pipeline.admit(request, parameters, poll, values.newest_known_version(request))
         render = functools.partial(self._answer_value, request, key, formats, revision)
-        return self._pipeline.admit(request, parameters, render, revision)
+        return self._pipeline.admit(request, parameters, render, revision, reads_history=revision is not None)
 
     def route_watch(self, request: Request, query: bytes, _key: bytes) -> Callable[[], Answer]:
         """Route `GET /v1/watch`."""
@@ -62,7 +62,8 @@ class ReadEndpoints:
             self._pipeline.render_deferred, request, functools.partial(self._watch.respond, request, options)
         )
         # Thousands of watches begin at the same moment when another replica stops.
-        return self._pipeline.admit(request, parameters, functools.partial(Deferred, respond, needs_room=False))
+        defer = functools.partial(Deferred, respond, needs_room=False)
+        return self._pipeline.admit(request, parameters, defer, reads_history=True)
 
     def route_listing(self, request: Request, query: bytes, _key: bytes) -> Callable[[], Answer]:
         """Route `GET /v1/kv`."""
@@ -71,9 +72,8 @@ class ReadEndpoints:
         page = listing.parse_key_page_query(parameters)
         render_page = self._render_page if "cursor" in parameters else self._render_first_page
         render = functools.partial(render_page, request, page, listing.parse_range(parameters))
-        return self._pipeline.admit(
-            request, parameters, functools.partial(self._pipeline.defer, request, render), page.revision
-        )
+        defer = functools.partial(self._pipeline.defer, request, render)
+        return self._pipeline.admit(request, parameters, defer, page.revision, reads_history=page.revision is not None)
 
     def route_lease_listing(self, request: Request, query: bytes, _key: bytes) -> Callable[[], Answer]:
         """Route `GET /v1/leases`."""

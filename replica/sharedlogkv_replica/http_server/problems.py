@@ -249,7 +249,7 @@ PROBLEMS: Final = {
     "token-of-another-log": ProblemKind(
         410,
         "The token belongs to another log",
-        cause="The token is of another store, or of a topic that was deleted and created again.",
+        cause="The token is of another store, of a replaced topic, or of a write that Kafka has lost.",
         remedy="Discard it, and all that you have cached with it, also each `ETag`.",
     ),
     "too-many-requests": ProblemKind(
@@ -317,6 +317,7 @@ _SLUGS: Final[dict[type[BaseException], str]] = {
     errors.StoreFull: "store-full",
     errors.TakeOverRefused: "take-over-refused",
     errors.TokenOfAnotherLog: "token-of-another-log",
+    errors.TokenOfLostWrite: "token-of-another-log",  # released clients know what to do
     errors.Overloaded: "overloaded",
     errors.TransactionTooLarge: "transaction-too-large",
     errors.WaitTimeout: "read-timeout",

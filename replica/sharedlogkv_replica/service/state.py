@@ -75,6 +75,10 @@ class StoreState:
             else applied.parts.previous_compact_revision
         )
 
+    def is_lost(self, revision: int) -> bool:
+        """See `LostRevisions.is_lost`."""
+        return self._applied.lost.is_lost(revision)
+
     def lag_ms(self) -> int:
         """See `Replica.lag_ms`."""
         return self._replica.lag_ms()

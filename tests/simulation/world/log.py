@@ -4,6 +4,7 @@ It adds what Kafka does after a loss of records: readers notice the loss, and pr
 """
 
 import asyncio
+import enum
 import math
 import random
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Iterator, Sequence
@@ -13,7 +14,14 @@ from typing import Any, Final
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.records import START, Batch, Entry, LogRecord, Offset, Position
-from sharedlogkv_replica.errors import LogTruncated, LogUnavailable, OutcomeUnknown, ReplicaError
+from sharedlogkv_replica.errors import (
+    LogRefused,
+    LogReplaced,
+    LogTruncated,
+    LogUnavailable,
+    OutcomeUnknown,
+    ReplicaError,
+)
 from sharedlogkv_replica.log.base import batch_bound_bytes
 from sharedlogkv_replica.log.fenced_writer import Appended, FencedWriter, OutOfSequence
 from sharedlogkv_replica.log.own_batches import REST_SECONDS
@@ -28,6 +36,14 @@ _PART_RECORDS: Final = 60  # at most
 _RECONNECT_SECONDS: Final = 0.1
 
 
+class Lie(enum.StrEnum):
+    """Wrong answers about a whole log, which last long enough for Kafka's client to pass them on."""
+
+    UNKNOWN_TOPIC = "unknown topic"
+    OTHER_TOPIC = "another topic has the name"
+    OUT_OF_RANGE = "the reader's offset is out of range"
+
+
 class Broker(MemoryBroker):
     """A broker that all processes of a simulation share. Other arguments are those of `MemoryPartition`.
 
@@ -37,6 +53,7 @@ class Broker(MemoryBroker):
         listeners: called for each appended record.
         batch_listeners: called with the records of each append, before `listeners`.
         losses: the log's end after each `lose_from`.
+        lies: the wrong answers that some hosts get now.
         epochs: number of the epochs that claims have asked for.
         draw_write_seconds: returns the time from the arrival of a batch until readers see it, as on object storage.
         draw_answer_seconds: returns the time from then until the answer leaves.
@@ -53,6 +70,7 @@ class Broker(MemoryBroker):
         self.listeners: list[Callable[[LogRecord], None]] = []
         self.batch_listeners: list[Callable[[Sequence[LogRecord]], None]] = []
         self.losses: list[Position] = []
+        self.lies: dict[str, Lie] = {}
         self.epochs = 0
         self.fences_at_once = False
         self.zone = ""
@@ -135,6 +153,25 @@ class Broker(MemoryBroker):
         super().recreate()
 
     @contextmanager
+    def lying(self, lie: Lie, *hosts: str) -> Iterator[None]:
+        """Give these hosts wrong answers during the block."""
+        self.lies |= dict.fromkeys(hosts, lie)
+        yield
+        for host in hosts:
+            del self.lies[host]
+
+    def copy_disk(self) -> Callable[[], None]:
+        """Return a function that starts the broker from a copy of its present disk."""
+        records, origins, batches, end = list(self._records), list(self._origins), list(self._batches), self.end
+
+        def start_from_copy() -> None:
+            shared = set(records)
+            self.lose_from(next((each[0] for each in self._records if each not in shared), self.end))
+            self._records, self._origins, self._batches, self.end = list(records), list(origins), list(batches), end
+
+        return start_from_copy
+
+    @contextmanager
     def bad_copy(self, start: Position, end: Position, *hosts: str) -> Iterator[None]:
         """Let the hosts, or else all, read from a broker that lacks the offsets from `start` up to `end`."""
         gap = range(start, end), hosts
@@ -184,6 +221,12 @@ class RemoteLog(FaultyLog):
         """See `SharedLog`."""
         return self._broker.zone
 
+    async def open(self):
+        """See `SharedLog.open`. As Kafka's handle does, this forgets what earlier readers have seen."""
+        description = await super().open()
+        self._known_losses = len(self._broker.losses)
+        return description
+
     def fenced_writer(self) -> FencedWriter:
         """See `SharedLog.fenced_writer`."""
         writer = super().fenced_writer()
@@ -230,15 +273,19 @@ class RemoteLog(FaultyLog):
     def _check_losses(self, position: Position) -> None:
         """Raise `LogTruncated` if the log has lost records that the reader has read, as Kafka's does (KIP-320)."""
         losses, self._known_losses = self._broker.losses[self._known_losses :], len(self._broker.losses)
-        if any(end < position for end in losses):
+        if any(end < position for end in losses) or self._broker.lies.get(self._host) is Lie.OUT_OF_RANGE:
             raise LogTruncated(f"the log has lost records before offset {position}")
 
     async def _find_id(self) -> str | None:
         async with self._exchange():
-            return await super()._find_id()
+            wrong_ids = {Lie.UNKNOWN_TOPIC: None, Lie.OTHER_TOPIC: "other"}
+            return wrong_ids.get(self._broker.lies.get(self._host), await super()._find_id())
 
     async def _describe(self):
         async with self._exchange():
+            lie = self._broker.lies.get(self._host)
+            if error := {Lie.UNKNOWN_TOPIC: LogRefused, Lie.OTHER_TOPIC: LogReplaced}.get(lie):
+                raise error(lie.value)
             return await super()._describe()
 
     async def _find_end(self) -> Position:

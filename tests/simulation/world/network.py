@@ -32,6 +32,7 @@ class Network:
     Attributes:
         servers: the listening ports, by host and port.
         slow: additional delay of some links, in seconds.
+        far: the same for all links of some hosts, during the whole run.
         trace: digest of all bytes that were sent, with their times.
     """
 
@@ -39,6 +40,7 @@ class Network:
         self.scheduler = scheduler
         self.servers: dict[tuple[str, int], Server] = {}
         self.slow: dict[Link, float] = {}
+        self.far: dict[str, float] = {}
         self.trace = hashlib.blake2b(digest_size=8)
         self._delay_seconds = delay_seconds
         self._cuts: list[Link] = []  # a link is there once for each fault that cuts it
@@ -68,7 +70,8 @@ class Network:
         """Return the time that the next packet takes, in seconds."""
         chance = self.scheduler.chance
         factor = _LATE_FACTOR if chance.random() < _LATE_SHARE else 1
-        return chance.expovariate(1 / self._delay_seconds) * factor + self.slow.get(link, 0.0)
+        added_seconds = self.slow.get(link, 0.0) + self.far.get(link[0], 0.0) + self.far.get(link[1], 0.0)
+        return chance.expovariate(1 / self._delay_seconds) * factor + added_seconds
 
     async def travel(self, link: Link) -> None:
         """Return when a packet that is sent now has arrived."""

@@ -45,6 +45,7 @@ class Broker:
     Attributes:
         host: the IP address of all listeners.
         ports: the port of each listener, by name.
+        data: the folder with its logs and its metadata.
     """
 
     def __init__(self, folder: Path, log: BinaryIO, host: str, listeners: Mapping[str, int]) -> None:
@@ -55,9 +56,10 @@ class Broker:
         self._settings = folder / "broker.properties"
         self._log = log
         self._process: subprocess.Popen[bytes] | None = None
-        kafka.write_storage(folder / "data", 1)
+        self.data = folder / "data"
+        kafka.write_storage(self.data, 1)
         self._settings.write_text(
-            f"{kafka.common_properties(1, brokers=1, data=folder / 'data')}"
+            f"{kafka.common_properties(1, brokers=1, data=self.data)}"
             f"controller.quorum.voters=1@{self.address('CONTROLLER')}\n"
             f"listeners={','.join(f'{name}://{self.address(name)}' for name in self.ports)}\n"
         )

@@ -52,7 +52,7 @@ DECISIONS = {
             SETTING: "log_id _awaits_restore first_offset",
             PROCESS: "_on_applied _on_lost on_failure account_listeners _could_write_before_drop has_map readiness "
             "offset_waiters revision_waiters compaction_waiters _all_waiters records foreign_records load "
-            "open_snapshots is_unverified is_stop_requested",
+            "on_dropped open_snapshots is_unverified is_stop_requested",
             TAIL: "digest_check",
             "follows from the own records, with the times and audits of this process": "checks difference_reports",
             REFUSED: "detached_by is_log_open",
@@ -62,7 +62,7 @@ DECISIONS = {
     MapParts: Decision(
         "revisions compact_revision previous_compact_revision urls restore is_stop_recorded checkpoint_epoch lag "
         "superseded_records",
-        {TAIL: "last_record freshness"},
+        {TAIL: "last_record last_record_ms freshness"},
     ),
     Store: Decision(
         "_map data_bytes key_sum leases own_records quotas",
@@ -101,7 +101,7 @@ DECISIONS = {
         "current refusal", {SETTING: "_owner _is_checked _log_id", PROCESS: "_requested_store_id"}
     ),
     LostRevisions: Decision(
-        "skip _reported", {PROCESS: "_lost_in_replay _highest_lost _is_replaying _mark find_beginning"}
+        "skip _reported _gaps", {PROCESS: "_lost_in_replay _highest_lost _is_replaying _mark find_beginning audited"}
     ),
     CheckpointEpoch: Decision("_epoch _header_offset", {}),
     SupersededRecords: Decision("_by_purpose _by_term _term", {}),

@@ -9,7 +9,8 @@ from sharedlogkv_replica.etcd_api.errors import CODES, STATUSES, describe_error
 OF_OTHER_PARTS = {
     *("ConfigError", "PeerRefused", "NoStandby", "TakeOverRefused"),  # settings, peers and the admin port
     "BadSnapshot",  # only before a replica serves
-    *("InvalidToken", "TokenOfAnotherLog", "ConsistencyUnavailable", "RequestIdReused"),  # only in the HTTP API
+    *("InvalidToken", "TokenOfAnotherLog", "TokenOfLostWrite"),  # etcd's API has no such tokens
+    *("ConsistencyUnavailable", "RequestIdReused"),  # only in the HTTP API
     *("PastOutOfReach", "RestoreRefused"),  # the same
     *("ReplicaError", "StateConflict", "AccountConflict", "AccessDenied"),  # their subclasses and reasons have a status
 }

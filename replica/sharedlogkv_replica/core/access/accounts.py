@@ -290,10 +290,14 @@ class Accounts:
         for role in roles:
             self.members.setdefault(role, set()).add(name)
 
-    def clear(self) -> AccountChanges:
-        """Forget all records. Keep a copy if they were loaded, because the log may have lost some."""
+    def keep_copy(self) -> None:
+        """Keep a copy of the accounts if they were loaded, because the log may have lost some."""
         if self.is_loaded and (copy := self.copy()) not in self.kept_copies:
             self.kept_copies.append(copy)
+
+    def clear(self) -> AccountChanges:
+        """Forget all records, after `keep_copy`."""
+        self.keep_copy()
         self.is_loaded, self.is_complete, self._is_doubt_logged, self._skips = False, True, False, ()
         self.state_offset = self.trusted_from = NO_OFFSET
         self.copy_parts.clear()

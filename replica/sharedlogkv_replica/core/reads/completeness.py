@@ -109,6 +109,12 @@ class Completeness:
         self.position = self._batch_end = position
         self._awaited_end = None
 
+    def rewind(self, position: Position) -> None:
+        """Continue to read at `position`, and forget all that was read beyond it. The log may have lost that."""
+        self.restart(position)
+        self.gapless_from, self.intact_from = min(self.gapless_from, position), min(self.intact_from, position)
+        self.repeated_from = self._newest_header = None
+
     def resume(self, position: Position, *, gapless_from: Position, intact_from: Position, complete_at: Moment) -> None:
         """Continue after a snapshot, whose donor had read the whole log at `complete_at`, and then up to `position`."""
         self.position = self._batch_end = position

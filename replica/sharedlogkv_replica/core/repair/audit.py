@@ -4,14 +4,22 @@ A loss leaves missing offsets, as compaction does. But after a loss, the later d
 wrong leader looks different: its digests match at first, and then stop matching without a missing offset between.
 
 If the log no longer has a digest that has matched the map, each key of the map must have a record in the log.
+
+If the log has lost the map's last record, it must also be proved to be a recent state (`common_prefix.py`).
 """
 
 import enum
-from typing import NamedTuple
+import math
+from typing import Final, NamedTuple
 
 from sharedlogkv_replica.core.digests import Sums
 from sharedlogkv_replica.core.records import Offset
+from sharedlogkv_replica.core.repair.common_prefix import CommonPrefix
 from sharedlogkv_replica.core.repair.log_sums import LogSums
+
+SHORT_TAIL_SECONDS: Final = 60
+"""A replica gives up the changes of this time without a person. A power failure loses less: Linux writes a page to the
+disk after about 30 s."""
 
 
 class Finding(enum.Enum):
@@ -23,12 +31,13 @@ class Finding(enum.Enum):
     DAMAGED = "the log contradicts its own digests, or lacks keys of the map"
     FORGOTTEN = "the log and its present leader lack keys that the map has"
     EMPTIED = "the log has none of the records that the map has read"
+    ROLLED_BACK = "the log lacks older changes of the map, or is no state that the store has had"
     ACCEPTED = "a person has accepted a loss"
 
     @property
     def is_loss(self) -> bool:
         """True if the log lacks records."""
-        return self in (Finding.DAMAGED, Finding.FORGOTTEN, Finding.EMPTIED)
+        return self in (Finding.DAMAGED, Finding.FORGOTTEN, Finding.EMPTIED, Finding.ROLLED_BACK)
 
 
 class MapMarks(NamedTuple):
@@ -43,6 +52,7 @@ class MapMarks(NamedTuple):
         read_until_ms: the log's time of the map's last record. None if the map is empty, or still follows the log.
         has_lasting_record: True if the map has read a record that compaction never removes.
         is_log_suspect: True if an earlier audit has found a loss.
+        followed_until_ms: the last time at which a detached map has followed the log.
     """
 
     compared_at: Offset | None = None
@@ -53,6 +63,7 @@ class MapMarks(NamedTuple):
     read_until_ms: float | None = None
     has_lasting_record: bool = False
     is_log_suspect: bool = False
+    followed_until_ms: int = 0
 
     @property
     def offsets(self) -> frozenset[int]:
@@ -62,10 +73,29 @@ class MapMarks(NamedTuple):
 
 def judge(log: LogSums, marks: MapMarks) -> Finding:
     """Return the finding of a complete scan."""
-    if log.accepted_at not in (0, marks.accepted_at) and (log.accepted_at > marks.accepted_at or _is_new(log, marks)):
+    is_acceptance_newer = log.accepted_ms > (marks.read_until_ms or math.inf)  # its offset may be a lost one
+    if log.accepted_at > marks.accepted_at or is_acceptance_newer:
         return Finding.ACCEPTED
     if _is_new(log, marks):
         return Finding.EMPTIED
+    finding = _judge_digests(log, marks)
+    if log.prefix is None or finding.is_loss:
+        return finding
+    since_ms = find_start_of_loss(log, log.prefix)
+    is_short = since_ms is not None and since_ms >= marks.followed_until_ms - SHORT_TAIL_SECONDS * 1000
+    return finding if is_short else Finding.ROLLED_BACK
+
+
+def find_start_of_loss(log: LogSums, prefix: CommonPrefix) -> float | None:
+    """Return the earliest possible time of a lost change, in ms. None unless the prefix is a proved earlier state."""
+    if prefix.is_undone:
+        return prefix.lost.since_ms
+    has_digest = any(log.gives(offset) for offset in log.samples if offset < prefix.position)
+    is_proved = has_digest or (prefix.is_undone is None and not log.has_gap)
+    return prefix.written_ms if is_proved and prefix.has_whole_transactions else None
+
+
+def _judge_digests(log: LogSums, marks: MapMarks) -> Finding:
     if _has_lost_records(log, through=log.end):
         return Finding.DAMAGED
     gives_map = log.gives(marks.compared_at, marks.sums)

@@ -51,6 +51,7 @@ class Evidence:
         is_replay: True until a replay from the log's beginning has ended. Such a map has nothing that the log lacks.
         is_given_up: True if a person has accepted the loss of the records that only this map may have.
         finding: the result of the last audit; None if there was none.
+        log_accepted_at: `accepted_at` by the last audit's scan. The log may have lost the map's `LossAcceptance`.
         has_complete_peer: see `decide`.
     """
 
@@ -61,7 +62,7 @@ class Evidence:
         self.has_lost_beginning = self.has_missed_beginning = self.has_skipped_records = False
         self.gapless_from = self.intact_from = START
         self.damage: LogDamage | None = None
-        self.accepted_at = 0
+        self.accepted_at = self.log_accepted_at = 0
         self.is_replay = True
         self.is_given_up = False
         self.finding: Finding | None = None
@@ -80,7 +81,18 @@ class Evidence:
             self.damage, self.accepted_at, self.is_given_up = None, offset, not self.is_replay
             self._check.forget_marks()
 
+    def attach(self) -> None:
+        """Note that the detached map follows the log again, because the log lacks none of its changes."""
+        self.detachment = self._audited = None
+        if self.has_lost_end:
+            self.finding = None
+
     # --- audits ---
+
+    @property
+    def has_lost_end(self) -> bool:
+        """True if the log has gone back to before changes that this map keeps."""
+        return self.finding in (Finding.EMPTIED, Finding.ROLLED_BACK)
 
     @property
     def trouble(self) -> Trouble:
@@ -115,7 +127,7 @@ class Evidence:
     def note_finding(self, finding: Finding, trouble: Trouble, marks: MapMarks) -> None:
         """Note the result of the audit that began with `trouble` and `marks`."""
         if not (
-            self._is_sole_keeper and (finding.is_loss or self._is_loss_total)
+            self._is_sole_keeper and (finding.is_loss or self.is_loss_total)
         ):  # compaction and new leaders hide the first finding
             self.finding = finding
         self._audited = trouble
@@ -123,7 +135,7 @@ class Evidence:
         # If the log gives a map that differs from the digests, it still contradicts them.
         is_contradicted = finding.is_loss or (finding is Finding.CONFIRMED and trouble.disputed_from is not None)
         was_suspect = marks.is_log_suspect or self._is_damage_refuted
-        self._is_damage_refuted = was_suspect and not is_contradicted and not self._is_loss_total
+        self._is_damage_refuted = was_suspect and not is_contradicted and not self.is_loss_total
 
     def find_due_record(self, log_id: str, peers: list[SeenReport]) -> LogDamage | DamageEnd | None:
         """Return the record that tells the other replicas of the last finding; None if they know it.
@@ -132,15 +144,16 @@ class Evidence:
         """
         if self.is_given_up:
             return None
-        if self.finding is Finding.EMPTIED:
-            return LogDamage(log_id, self._first_offset, accepted_at=0, is_total=True)
+        if self.has_lost_end:
+            return LogDamage(log_id, self._first_offset, self.log_accepted_at, is_total=True)
         if self.finding is Finding.FORGOTTEN and self.detachment is None:
             return (
-                None if self._is_loss_total else LogDamage(log_id, self._first_offset, self.accepted_at, is_total=True)
+                None if self.is_loss_total else LogDamage(log_id, self._first_offset, self.accepted_at, is_total=True)
             )
         if self.finding is not None and self.finding.is_loss:
-            is_known = self.damage is not None and self.detachment is None  # a detached map's record may be lost
-            return None if is_known else LogDamage(log_id, self._first_offset, self.accepted_at, is_total=False)
+            if self.detachment is not None:  # the log may have lost an earlier record
+                return LogDamage(log_id, self._first_offset, self.log_accepted_at, is_total=False)
+            return None if self.damage else LogDamage(log_id, self._first_offset, self.accepted_at, is_total=False)
         is_over = self.finding is Finding.CONFIRMED and self._is_damage_refuted and self.detachment is None
         does_peer_lack = any(seen.report.stage is RepairStage.LACKS for seen in peers)
         return DamageEnd() if self.damage is not None and is_over and not does_peer_lack else None
@@ -171,19 +184,20 @@ class Evidence:
         return self._check.disputed_from is not None and (self._check.confirmed_at or 0) < self.gapless_from
 
     @property
-    def _is_loss_total(self) -> bool:
+    def is_loss_total(self) -> bool:
+        """See `LogDamage.is_total`."""
         return self.damage is not None and self.damage.is_total
 
     @property
     def _is_sole_keeper(self) -> bool:
         """True if this map has data that no map from the present log has, whatever the digests say."""
-        return self.finding in (Finding.EMPTIED, Finding.FORGOTTEN)
+        return self.has_lost_end or self.finding is Finding.FORGOTTEN
 
     @property
     def _lacks_records(self) -> bool:
         if self._is_sole_keeper:
             return self.has_missed_beginning or self.has_skipped_records
-        if self.has_missed_beginning or self._is_loss_total:
+        if self.has_missed_beginning or self.is_loss_total:
             return True
         if self._is_unconfirmed and (self.is_log_suspect or self.has_lost_beginning or self.finding is Finding.REFUTED):
             return True

@@ -24,6 +24,7 @@ from sharedlogkv_replica.core.digests import Sums
 from sharedlogkv_replica.core.keys import is_own_record, is_user_key
 from sharedlogkv_replica.core.lease.lease_records import LEASE_KEY_PREFIX, decode_lease, hash_lease
 from sharedlogkv_replica.core.records import BARRIER_KEY, START, Batch, LogRecord, Offset, Position
+from sharedlogkv_replica.core.repair.common_prefix import CommonPrefix
 from sharedlogkv_replica.core.revisions import is_rev, revision_of
 from sharedlogkv_replica.core.storage.entries import Versioned
 from sharedlogkv_replica.core.storage.entry_hash import HASH_MASK, hash_entry
@@ -65,6 +66,8 @@ class LogSums:
         samples: some digests after the last missing offset and after `accepted_at`, by offset, in log order.
         has_gap: True if the log lacks any offset.
         accepted_at: offset of the last `LossAcceptance`; 0 if there is none.
+        accepted_ms: its time.
+        prefix: set it before the first pass, to get the records that the log shares with a detached map.
         oldest_ms: the time of the log's first record; None if it has no record.
         garbage: the hashes of finished passes, for the caller to free.
     """
@@ -88,7 +91,8 @@ class LogSums:
         self._oldest_missing = math.inf  # the lowest version of the map that the log lacks
         self.samples: dict[Offset, Sample] = {}
         self.has_gap = False
-        self.accepted_at = 0
+        self.accepted_at = self.accepted_ms = 0
+        self.prefix: CommonPrefix | None = None
         self.oldest_ms: int | None = None
         self.garbage = Garbage()
 
@@ -114,6 +118,11 @@ class LogSums:
                 self.has_gap, self._revision_after_gap = True, math.inf
                 self._forget_samples(below=offset)
             self._position = offset + 1
+            if self.prefix is not None and not self._pass:
+                self.prefix.add(record, origin.logged_ms)
+            if key == ACCEPTANCE_KEY and decode_control_record(key, value) == LossAcceptance(self._log_id):
+                self.accepted_at, self.accepted_ms = offset, origin.logged_ms
+                self._forget_samples(below=offset)
             if key == BATCH_HEADER_KEY:
                 self._add_header(offset, value)
             elif key is not None and key != BARRIER_KEY:
@@ -124,21 +133,24 @@ class LogSums:
             self.samples = {offset: sample for offset, sample in self.samples.items() if offset >= below}
 
     def _add_entry(self, key: bytes, record: LogRecord, *, is_compactable: bool) -> None:
-        offset, _, value, rev = record
+        offset, _, _, rev = record
         revision = revision_of(rev) if rev is not None and is_rev(rev) else _ANY_REVISION
         if revision != _ANY_REVISION:
             self._note_revision(revision)
-        if key == ACCEPTANCE_KEY and decode_control_record(key, value) == LossAcceptance(self._log_id):
-            self.accepted_at = offset
-            self._forget_samples(below=offset)
         key_hash = xxh3_64_intdigest(key)
         if not self._is_in_pass(key_hash) or (hashed := _hash_record(key, record)) is None:
             return
         part, added = hashed
         removed = self._hashes.put(key_hash, revision << _HASH_BITS | added)
-        self._totals[part] += added - ((removed or 0) & HASH_MASK)
-        if removed is None and is_compactable and self.has_gap:
+        change = added - ((removed or 0) & HASH_MASK)
+        self._totals[part] += change
+        may_replace = removed is None and is_compactable and self.has_gap
+        if may_replace:
             self._may_replace_at[part] = max(self._may_replace_at[part], offset)
+        if self.prefix is not None and offset < self.prefix.position:
+            self.prefix.totals[part] += change
+        elif self.prefix is not None and may_replace:
+            self.prefix.note_replaced(key)
 
     def _is_in_pass(self, key_hash: int) -> bool:
         return (key_hash >> 32) % self._passes == self._pass

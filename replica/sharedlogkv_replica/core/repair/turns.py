@@ -7,6 +7,7 @@
 | `CONFIRMED` | is a *witness*: the log gives its map, and the leader's differs | the leader audits its own map |
 | `LACKS` | has an incomplete map | audit the log, and answer with `KEEPS` |
 | `KEEPS` | has a complete map | neither serve nor lead if theirs is incomplete |
+| `AUDITS` | finds out how much the log has lost | do not lead yet, because their maps may be far older |
 
 **Turns.** A replica writes `REPLAYS`, and reads the log up to this record. It drops its map only if no other replica
 has this stage. If two have it, the later one in the log steps back. The report of a dead replica expires.

@@ -33,7 +33,6 @@ from sharedlogkv_replica.core.control_records import (
     Ownership,
     Restore,
     RestorePhase,
-    RevisionSkip,
     Term,
     encode_control_record,
 )
@@ -157,12 +156,9 @@ class BatchBuilder:
             return accounts
         now_us = clock.unix_us()
         revision = first_revision_after_take_over(max(planner.revision, self._state.lost.pending), now_us=now_us)
+        skip = self._state.lost.build_skip(revision, gap=(planner.revision, revision), now_ms=now_us // 1000)
         planner.revision = revision
-        return [
-            *accounts,
-            encode_control_record(Compaction(revision)),
-            encode_control_record(RevisionSkip(revision, now_us // 1000)),
-        ]
+        return [*accounts, encode_control_record(Compaction(revision)), encode_control_record(skip)]
 
     def _fill_lost_offsets(self) -> list[Entry]:
         """Return the next empty records for the lost offsets. Return the skip once there are enough, or too many."""
@@ -170,7 +166,8 @@ class BatchBuilder:
         if position < lost <= position + FILL_LIMIT_OFFSETS:
             fitting = max(1, self._queue.batch_room_bytes // self._queue.bound_bytes(BARRIER.key, b""))
             return [BARRIER] * min(lost - position, self._queue.batch_records, fitting)
-        return [encode_control_record(RevisionSkip(Revision(max(lost, position) + 1), clock.unix_ms()))]
+        revision, gap = Revision(max(lost, position) + 1), (position, min(lost, position) + 1)
+        return [encode_control_record(self._state.lost.build_skip(revision, gap=gap, now_ms=clock.unix_ms()))]
 
     def _create_planner(self, term: Term | None, ownership: Ownership | None) -> BatchPlanner:
         state = self._state

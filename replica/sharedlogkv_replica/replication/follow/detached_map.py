@@ -28,7 +28,7 @@ _DETACHMENTS: Final[dict[type[ReplicaError], Detachment]] = {
 
 
 class DetachedMap:
-    """The time between the end of a follower's run and the drop of its map.
+    """The time between the end of a follower's run and the drop or the return of its map.
 
     Args:
         log: the log.
@@ -60,7 +60,7 @@ class DetachedMap:
         self._state.detach(detachment, cause, acknowledged_end=self._log.acknowledged_end)
 
     def end(self) -> None:
-        """Note that the map is dropped."""
+        """Note that the map is dropped, or follows the log again."""
         self.cause = None
         self._wake.set()
 
@@ -73,7 +73,7 @@ class DetachedMap:
                 with contextlib.suppress(LogUnavailable):
                     await self._check_log()
             except (LogRefused, LogReplaced, LogTruncated) as error:
-                if self._state.evidence.detachment is not None:  # otherwise the map was dropped meanwhile
+                if self._state.evidence.detachment is not None:  # otherwise the map is no longer detached
                     self.detach(error)
             await idle.sleep(CHECK_SECONDS, wake=self._wake)
 

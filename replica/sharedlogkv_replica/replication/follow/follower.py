@@ -29,7 +29,8 @@ Records become visible in steps, so that reads only see states that the log went
 | the map is about to exceed the memory limit (`map_size_guard.py`) | the run ends |
 
 When a run ends, an unfinished map is dropped. A map that was complete is *detached*: it stays, and answers `eventual`
-reads. Only `core/repair/rules.py` decides whether it is dropped.
+reads. If an audit finds all its changes in the log, the next run goes on with it. Only `core/repair/rules.py` decides
+whether it is dropped.
 
 Reason for the rules about deletions: compaction removes a deletion once it is older than `delete.retention.ms`. A
 reader that was behind for longer may never see the deletion, and would serve the deleted key forever (Kafka, "Log
@@ -37,6 +38,7 @@ Compaction").
 """
 
 import asyncio
+import collections
 import contextlib
 import functools
 import logging
@@ -90,6 +92,8 @@ of the answer. If the new log is shorter than the map, the next write notices it
 TRUSTED_ID_SECONDS: Final = 2.0
 """Within this time after a poll or a record, no new log has grown as long as the old one. Later, a batch costs one
 more question."""
+UNTRUSTED_POLLS: Final = 10
+"""So many of the last polls may have come after a loss, before the reader noticed it."""
 MIN_POLL_SECONDS: Final = 0.05
 """Shortest interval, while records are held back until the end is known."""
 
@@ -176,7 +180,9 @@ class Follower:
         self._start_failure: Failure | None = None  # that has ended the last run
         self._on_open = on_open
         self._pinned_id: str | None = None
+        self._description: LogDescription  # of the log, when the map began
         self._identified_at = -math.inf
+        self._polled_ms = collections.deque([clock.unix_ms()], UNTRUSTED_POLLS)
         self.standby_pace = log.standby_pace
         self.standby_pace.is_watched, state.load.on_client_work = state.is_watched, self.standby_pace.wake
         self.state = state
@@ -215,6 +221,25 @@ class Follower:
     def may_lack_deletions(self) -> bool:
         """True if the replay was so slow that it may have missed deletions."""
         return bool(self._replayer.time_check.problem)
+
+    @property
+    def may_need_replay(self) -> bool:
+        """See `RecordGate.may_need_replay`."""
+        return self._gate.may_need_replay
+
+    @property
+    def followed_until_ms(self) -> int:
+        """The time until which the map has followed the log. Without heartbeats, only the polls tell it."""
+        parts = self.state.parts
+        return max(parts.last_record_ms, 0 if parts.revisions.is_numbered_by_leader else self._polled_ms[0])
+
+    def attach_map(self) -> None:
+        """Go on with the detached map at its position. Only the `Auditor` calls this. Raises `EncryptionKeyMissing`."""
+        self._log.note_snapshot(self.state.store.own_records.newest.values())
+        logger.info("the map follows the log again", extra={"position": self.state.position})
+        self._detached.end()
+        self.state.attach()
+        self._gate.signal_loss()
 
     def drop_map(self, reason: str) -> None:
         """Drop the map within a few turns of the loop, and replay the log. Only the `Repairer` calls this."""
@@ -269,6 +294,8 @@ class Follower:
             self._note_active()
             await self._run_once()
             await self._detached.watch_log(self._note_active)
+            if self._gate.has_had_map:  # it is attached again
+                continue
             if self.replay is not None and self.replay.seconds is not None:
                 backoff = FIRST_BACKOFF_SECONDS  # this run had finished its replay
             self._replayer.replay = None
@@ -285,21 +312,15 @@ class Follower:
     async def _run_once(self) -> None:
         """Follow the log until an error of the log, then detach or drop the map."""
         is_counted, self._start_failure = self._start_failure is None, None
-        try:
-            description = await self._log.open()
-            self._check_id(description.log_id)
-        except RUN_ERRORS as error:
-            self._reset(error)
+        if not self._gate.has_had_map and not await self._open_log():
             return
-        self.state.log_id = description.log_id
-        self.state.ownership.begin(description.log_id)
-        self._on_open(description)
         self.starts += is_counted
         poll = asyncio.create_task(self._poll_log(), name="log-poll")
-        follow = asyncio.create_task(self._follow(description), name="log-follow")
+        follow = asyncio.create_task(self._follow(self._description), name="log-follow")
         # `ask_end` applies held records in the task of its caller, which may be a request that survives an exception.
         failed: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self.state.on_failure = functools.partial(fail, failed)
+        self.state.judge()  # repeats a drop that has come between two runs
         try:
             done, _ = await asyncio.wait({poll, follow, failed}, return_when=asyncio.FIRST_COMPLETED)
             failures = [task.exception() for task in (poll, follow, failed) if task in done]
@@ -316,6 +337,19 @@ class Follower:
         for failure in failures:
             if failure is not None and not isinstance(failure, RUN_ERRORS):
                 raise failure
+
+    async def _open_log(self) -> bool:
+        """Open the log for a new map. Return False if this fails."""
+        try:
+            self._description = description = await self._log.open()
+            self._check_id(description.log_id)
+        except RUN_ERRORS as error:
+            self._reset(error)
+            return False
+        self.state.log_id = description.log_id
+        self.state.ownership.begin(description.log_id)
+        self._on_open(description)
+        return True
 
     def _note_beginning(self) -> None:
         evidence = self.state.evidence
@@ -387,12 +421,7 @@ class Follower:
 
         After the replay, reading is repeated if it fails with `LogUnavailable` or `LogRefused`.
         """
-        self._gate.begin_run(description)
-        end = await self.ask_end()
-        await self._log_monitor.check_beginning()
-        receiver = None if self._peer_start is None else await self._peer_start.find_snapshot(end)
-        if receiver is None:
-            await self._replayer.prepare()
+        receiver = None if self._gate.has_had_map else await self._begin_map(description)
         backoff = FIRST_BACKOFF_SECONDS
         while True:
             try:
@@ -437,6 +466,16 @@ class Follower:
             await asyncio.sleep(backoff)
             backoff = min(backoff * 2, LAST_BACKOFF_SECONDS)
 
+    async def _begin_map(self, description: LogDescription) -> Receiver | None:
+        """Return the receiver of a peer's snapshot, or else prepare a replay."""
+        self._gate.begin_run(description)
+        end = await self.ask_end()
+        await self._log_monitor.check_beginning()
+        receiver = None if self._peer_start is None else await self._peer_start.find_snapshot(end)
+        if receiver is None:
+            await self._replayer.prepare()
+        return receiver
+
     async def _start_from_peer(
         self, receiver: Receiver, batches: AsyncIterator[Batch], description: LogDescription
     ) -> None:
@@ -469,6 +508,8 @@ class Follower:
                 if clock.monotonic() > asked_at + POLL_SECONDS:  # a pause would hide the end of the outage
                     continue
             else:
+                if self._gate.required_end >= self.state.position:
+                    self._polled_ms.append(clock.unix_ms())
                 self._end_outage("query")
                 if asked_at - self._read_failed_at > READ_RECOVERY_SECONDS:
                     self._end_outage("read")

@@ -38,6 +38,7 @@ from sharedlogkv_replica.core.control_records import (
     ControlRecord,
     Ownership,
     ProducerIdentity,
+    RepairStage,
     Resignation,
     ResignationCause,
     Term,
@@ -191,6 +192,7 @@ class ElectionDriver:
         committer.attach_election(self)
         follower.on_reachable = self.check_eligibility
         self._state.subscribe(on_applied=self.on_applied, on_lost=self.on_map_lost)
+        self._state.on_dropped = window.clear
 
     @property
     def seconds_since_check(self) -> float:
@@ -346,8 +348,7 @@ class ElectionDriver:
                 self._send_report(report)
 
     def on_map_lost(self) -> None:
-        """Forget everything that was learned from the log, because the map was dropped."""
-        self._window.clear()
+        """Forget the leaders that the log has named, because the map no longer follows it."""
         self._committer.map_lost()
         self.is_eligible = self._has_followed_leader = False
         self._dispatch(events.MapLost())
@@ -434,12 +435,19 @@ class ElectionDriver:
         # one of them claims the leadership. And the leader steps down if no batch is acknowledged for two leases.
         is_current = self._committer.term is not None or self._staleness_seconds() <= self._max_staleness_seconds()
         is_fit = self._state.verdict.lead.allows(does_already=self._committer.term is not None)
-        may_lead = self._state.has_map and self._state.ownership.may_write and is_fit
+        may_lead = self._state.has_map and self._state.ownership.may_write and is_fit and not self._awaits_audit()
         has_stopped = self._transfer_driver.is_stopping and not self.handover.successor
         is_eligible = is_current and may_lead and not has_stopped
         if is_eligible != self.is_eligible:
             self.is_eligible, self._has_followed_leader = is_eligible, False
             self._dispatch(events.EligibilityChanged(is_eligible))
+
+    def _awaits_audit(self) -> bool:
+        """Return whether a peer is still finding out how much the log has lost. A rescue would lack our writes."""
+        if not self._state.lost.pending:
+            return False
+        reports = self._state.difference_reports
+        return bool(reports.list_valid(clock.monotonic(), except_of=self._name, stage=RepairStage.AUDITS))
 
     def _staleness_seconds(self) -> float:
         """Return for how long the map may have missed records of the log."""

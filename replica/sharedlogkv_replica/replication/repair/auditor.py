@@ -2,29 +2,37 @@
 
 An audit begins if the map has new trouble, or if another replica reports that its map is unlike this one. It is
 repeated at growing intervals while the trouble or the log's damage lasts, because a person may repair the broker.
+
+For a detached map, an audit asks what a replay would lose:
+
+| the log | the map |
+|---|---|
+| still has the map's last record, or lacks only bookkeeping | follows the log again |
+| lacks only the changes of the last minute, and is proved to be an earlier state | is dropped |
+| lacks more, or there is no proof | is kept until a person decides |
 """
 
 import asyncio
 import contextlib
-import itertools
 import logging
 import math
 from collections.abc import Hashable
 from typing import Final
 
-from sharedlogkv_replica.aio import clock, idle, long_work
-from sharedlogkv_replica.core.control_records import NUMBERING_KEY, RepairStage
+from sharedlogkv_replica.aio import clock, idle
+from sharedlogkv_replica.core.control_records import NUMBERING_KEY, DamageEnd, LossReport, RepairStage
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
-from sharedlogkv_replica.core.records import START, Position
-from sharedlogkv_replica.core.repair.audit import Finding, MapMarks, judge
+from sharedlogkv_replica.core.records import Position
+from sharedlogkv_replica.core.repair.audit import Finding, MapMarks, find_start_of_loss, judge
+from sharedlogkv_replica.core.repair.common_prefix import CommonPrefix
 from sharedlogkv_replica.core.repair.evidence import Detachment, Trouble
-from sharedlogkv_replica.core.repair.log_sums import KEY_BYTES, LogSums
-from sharedlogkv_replica.errors import LogUnavailable, ReplicaError
-from sharedlogkv_replica.log.base import LogDescription, SharedLog
+from sharedlogkv_replica.core.repair.log_sums import LogSums
+from sharedlogkv_replica.errors import ReplicaError
+from sharedlogkv_replica.log.base import SharedLog
 from sharedlogkv_replica.replication.commit.plain_committer import PlainCommitter
 from sharedlogkv_replica.replication.follow.follower import Follower
 from sharedlogkv_replica.replication.follow.log_monitor import LogMonitor
-from sharedlogkv_replica.replication.resources.load import BACKGROUND
+from sharedlogkv_replica.replication.repair.log_scanner import LogScanner
 
 logger = logging.getLogger(__name__)
 
@@ -33,13 +41,7 @@ FIRST_REPEAT_SECONDS: Final = 15.0
 LAST_REPEAT_SECONDS: Final = 3600.0
 REPEAT_DURATIONS: Final = 20
 """A repetition also waits this many times as long as the last audit took."""
-SILENCE_SECONDS: Final = 30.0
-"""A scan that gets no record for this time is given up. The log may have lost the end that it waits for."""
-MAX_YOUNG_SECONDS: Final = 600.0
-"""Older records count as compacted even under a longer compaction lag, because it may have been raised since."""
 MAX_FAILURE_PAUSE_SECONDS: Final = 10.0
-MIN_ROOM_BYTES: Final = 8 << 20
-SLICE_RECORDS: Final = 500
 
 
 class Auditor:
@@ -69,21 +71,27 @@ class Auditor:
         self._follower = follower
         self._state = follower.state
         self._log_monitor = log_monitor
-        self._budget = budget
+        self._scanner = LogScanner(log, follower, log_monitor, budget)
         self._committer = committer
         self._answered: frozenset[Hashable] = frozenset()  # the causes of the last audit
         self._repeat_at = math.inf
         self._repeat_seconds = FIRST_REPEAT_SECONDS
         self._is_finding_told = True
+        self._reading_along: asyncio.Task[None] | None = None
 
     async def run(self) -> None:
         """Audit whenever it is due, until cancelled."""
+        async with asyncio.TaskGroup() as self._tasks:
+            await self._audit_when_due()
+
+    async def _audit_when_due(self) -> None:
         wake = self._state.checks.watch()
         while True:
             wake.clear()
             causes = self._list_causes()
             if not causes:
                 self._answered = causes
+                self._read_along(None)
                 await wake.wait()
                 continue
             began_at = clock.monotonic()
@@ -115,8 +123,8 @@ class Auditor:
         evidence, began_at = self._state.evidence, clock.monotonic()
         trouble, marks = evidence.trouble, self._find_marks()
         finding = await self._examine(trouble, marks)
-        await self._log.describe()  # it fails if the scan has read another log
-        await self._log_monitor.check_beginning()
+        if finding is None:
+            return
         seconds = clock.monotonic() - began_at
         logger.info("audited the log", extra={"finding": finding.value, "seconds": round(seconds, 3)})
         evidence.note_finding(finding, trouble, marks)
@@ -129,9 +137,86 @@ class Auditor:
         self._answered = causes | {(self._follower.starts, Finding.DAMAGED)} if finding.is_loss else causes
         self._is_finding_told = False
 
+    async def _examine(self, trouble: Trouble, marks: MapMarks) -> Finding | None:
+        """Return the finding; None if there is nothing to judge, because the map follows the log again or is gone."""
+        state, evidence = self._state, self._state.evidence
+        await self._check_log()
+        is_cut = trouble.detachment is not None and not await self._does_log_continue()
+        if not is_cut and self._may_attach(trouble):
+            await self._attach(trouble, None)
+            return None
+        if evidence.has_lost_beginning or (trouble.detachment is Detachment.MEMORY and not is_cut):
+            return Finding.DAMAGED if marks.is_log_suspect else Finding.NO_LOSS  # a scan is useless, or does not fit
+        sums = await self._scanner.sum_log(marks, with_prefix=is_cut)
+        await self._check_log()
+        if state.evidence is not evidence:
+            return None
+        finding, evidence.log_accepted_at = judge(sums, marks), sums.accepted_at
+        self._read_along(sums.end if finding.is_loss and trouble.detachment else None)
+        if sums.prefix is not None and finding is not Finding.ACCEPTED:
+            self._note_lost_changes(sums, sums.prefix)
+            if not finding.is_loss and self._may_attach(trouble) and sums.prefix.equals_map(state.parts.revisions):
+                await self._attach(trouble, sums.prefix)
+                return None
+        return finding
+
+    async def _check_log(self) -> None:
+        """Note the log's beginning. Raises `LogReplaced` if a scan may have read another log."""
+        await self._log.describe()
+        await self._log_monitor.check_beginning()
+
+    async def _does_log_continue(self) -> bool:
+        """Return whether the log continues the detached map. The reader of a spent map has just seen that it does."""
+        if await self._log.end() < self._state.position:
+            return False
+        return self._is_map_spent or await self._scanner.continues_map()
+
+    def _read_along(self, start: Position | None) -> None:
+        """Audit again once a person accepts the loss at another replica, or the disk changes. None ends this."""
+
+        async def read(position: Position) -> None:
+            with contextlib.suppress(ReplicaError):
+                await self._scanner.wait_for_news(position)
+            self._repeat_at = 0
+
+        if self._reading_along is not None:
+            self._reading_along.cancel()
+        self._reading_along = None if start is None else self._tasks.create_task(read(start), name="read-along")
+
+    @property
+    def _is_map_spent(self) -> bool:
+        """True if the map can't follow even a whole log: it is too large, or may have missed deletions."""
+        state = self._state
+        return state.evidence.detachment is Detachment.MEMORY or self._follower.may_need_replay
+
+    def _may_attach(self, trouble: Trouble) -> bool:
+        """Return whether the map still has the `trouble` of this audit, and only the log keeps it from following."""
+        state = self._state
+        is_detached = trouble.detachment is Detachment.RECORDS and trouble == state.evidence.trouble
+        return is_detached and state.has_map and state.is_log_open and not self._is_map_spent
+
+    async def _attach(self, trouble: Trouble, prefix: CommonPrefix | None) -> None:
+        """Let the map follow the log again: from the end of `prefix`, or without one from its own position."""
+        state = self._state
+        if state.evidence.has_lost_end and not state.evidence.damage and self._committer and state.may_report_loss:
+            await self._committer.append_records([DamageEnd()])  # this log may have the report of the loss
+        if self._may_attach(trouble):
+            if prefix is None:
+                state.lost.forget_audit()
+            else:
+                state.rewind(prefix)
+            self._follower.attach_map()
+
+    def _note_lost_changes(self, sums: LogSums, prefix: CommonPrefix) -> None:
+        state = self._state
+        if prefix.position < state.position:
+            kept_revision = 0 if find_start_of_loss(sums, prefix) is None else prefix.lost.kept_revision
+            state.lost.note_audit(LossReport(state.parts.revisions.revision, kept_revision, prefix.lost.number))
+            self._follower.loss_found.set()
+
     def _find_marks(self) -> MapMarks:
         state = self._state
-        marks = state.evidence.find_marks()
+        marks = state.evidence.find_marks()._replace(followed_until_ms=self._follower.followed_until_ms)
         if state.evidence.detachment is None or not (len(state.store) or state.accounts.users):
             return marks
         # The producer of a read-only store may give its records any time.
@@ -140,76 +225,6 @@ class Auditor:
             read_until_ms=state.parts.lag.applied_ms if has_ordered_times else math.inf,
             has_lasting_record=NUMBERING_KEY in state.store.own_records.newest,
         )
-
-    async def _examine(self, trouble: Trouble, marks: MapMarks) -> Finding:
-        """Scan the log, unless the map stays anyway, or there is no memory for a scan."""
-        state = self._state
-        await self._log_monitor.check_beginning()
-        if state.evidence.has_lost_beginning or trouble.detachment is Detachment.MEMORY:
-            return Finding.DAMAGED if marks.is_log_suspect else Finding.NO_LOSS
-        revision = state.parts.revisions.revision
-        description, end = await self._log.describe(), await self._log.stable_end()
-        first_offset = max(state.first_offset, self._log_monitor.beginning)  # digests from before a loss would differ
-        room_bytes = max(MIN_ROOM_BYTES, self._budget.spare_bytes // 2)
-        passes = 1 + len(state.store) * KEY_BYTES // room_bytes
-        while True:
-            sums = LogSums(
-                description.log_id, first_offset, end=end, marks=marks.offsets, revision=revision, passes=passes
-            )
-            if await self._scan(sums, description, room_bytes=room_bytes):
-                return judge(sums, marks)
-            passes *= 2
-
-    async def _scan(self, sums: LogSums, description: LogDescription, *, room_bytes: int) -> bool:
-        """Run all passes. Return False as soon as one does not fit."""
-        fits = True
-        while fits and not sums.is_complete:
-            fits = sums.end == START or await self._run_pass(sums, description, room_bytes=room_bytes)
-            if fits and sums.has_gap and self._must_log_have_all_keys(description):
-                await self._look_up_keys(sums)
-            sums.end_pass()
-            while sums.garbage:
-                await long_work.take_turn()
-                sums.garbage.free_slice()
-        return fits
-
-    def _must_log_have_all_keys(self, description: LogDescription) -> bool:
-        """Return False if the map may have keys that are damaged, or whose deletions have expired unseen."""
-        state, staleness_ms = self._state, self._state.staleness_ms()
-        if staleness_ms is None or staleness_ms >= description.tombstone_seconds * 1000 or state.is_restoring:
-            return False
-        may_lack_deletions = state.completeness.may_lack_deletions or self._follower.may_lack_deletions
-        return not (may_lack_deletions or state.has_skipped_records or state.digest_check.is_damaged)
-
-    async def _look_up_keys(self, sums: LogSums) -> None:
-        state, start = self._state, b""
-        while state.has_map and (entries := list(itertools.islice(state.store.scan(start, None), SLICE_RECORDS))):
-            sums.look_up(each for each in entries if each[0] not in state.store.foreign.pending)
-            start = entries[-1][0] + b"\0"
-            await long_work.take_turn()
-            state.load.book_to(BACKGROUND)
-
-    async def _run_pass(self, sums: LogSums, description: LogDescription, *, room_bytes: int) -> bool:
-        young_seconds = min(description.compaction_lag_seconds, MAX_YOUNG_SECONDS)
-        position: Position = await self._log.beginning()
-        async with contextlib.aclosing(self._log.scan()) as batches:
-            while position < sums.end and sums.size_bytes <= room_bytes:
-                batch = None
-                with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(SILENCE_SECONDS):
-                        batch = await anext(batches, None)
-                if batch is None:
-                    raise LogUnavailable("the log stopped delivering records")
-                self._follower.check_scanned(batch)
-                now_ms = max(clock.unix_ms(), self._state.parts.lag.applied_ms)
-                for start in range(0, len(batch.records), SLICE_RECORDS):
-                    await long_work.take_turn()
-                    self._state.load.book_to(BACKGROUND)
-                    part = batch.part(start, min(start + SLICE_RECORDS, len(batch.records)), batch.position)
-                    sums.add(part, compactable_ms=now_ms - young_seconds * 1000)
-                idle.note_activity()
-                position = batch.position
-        return position >= sums.end
 
     async def _tell_finding(self) -> None:
         state = self._state

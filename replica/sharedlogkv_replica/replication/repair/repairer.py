@@ -123,14 +123,20 @@ class Repairer:
                 break  # this is another loss than the accepted one
             try:
                 if self._committer is not None and state.may_report_loss:
-                    records = LossAcceptance(state.log_id), LossReport(state.parts.revisions.revision)
-                    await self._committer.append_records(records)
+                    await self._committer.append_records([LossAcceptance(state.log_id), self._build_loss_report()])
             except ReplicaError:
                 await asyncio.sleep(STEP_SECONDS)
             else:
                 evidence.is_given_up = True
                 state.judge()
         self._is_loss_accepted = False
+
+    def _build_loss_report(self) -> LossReport:
+        """Return the report of an accepted loss. Any revision may be lost, unless an audit has reported a lost end."""
+        state, revision = self._state, self._state.parts.revisions.revision
+        if state.evidence.has_lost_end or state.evidence.is_loss_total:
+            return LossReport(revision, changes=state.lost.changes)
+        return LossReport(revision, kept_revision=0)
 
     async def _take_turns(self, committer: PlainCommitter, leader_mode: LeaderMode) -> None:
         wake = self._state.checks.watch()
@@ -173,6 +179,8 @@ class Repairer:
         state = self._state
         lacking = state.difference_reports.list_valid(clock.monotonic(), except_of=self._name, stage=RepairStage.LACKS)
         stage = state.verdict.find_stage(does_peer_lack=bool(lacking))
+        if state.lost.pending and not state.follows_log and not state.evidence.is_audited:
+            stage = stage or RepairStage.AUDITS
         if stage is None or not state.has_map:
             return None
         return DifferenceReport(self._name, stage, state.term if stage is RepairStage.CONFIRMED else 0, address)

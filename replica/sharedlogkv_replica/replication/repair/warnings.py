@@ -10,6 +10,7 @@ from sharedlogkv_replica.replication.state.applied_state import AppliedState
 
 _KEEPS: Final = f"this replica may have the last copy; do not restart it, and {RESCUE_ADVICE}"
 _LACKS: Final = f"this replica lacks some data; do not restart older replicas, and {RESCUE_ADVICE}"
+_ACCEPTS: Final = "to give the data up without the operator, send `POST /loss/accept` to the admin port"
 
 
 def describe_warnings(state: AppliedState, *, has_given_up: bool) -> dict[str, str]:
@@ -21,7 +22,7 @@ def describe_warnings(state: AppliedState, *, has_given_up: bool) -> dict[str, s
     if "BeginningLost" in reasons and not state.follows_log:
         warnings["BeginningLost"] = "after a further loss, it answers only eventual reads"
     if "LogDamaged" in reasons:
-        warnings["LogDamaged"] = f"{_describe_damage(state)}; {advice}"
+        warnings["LogDamaged"] = f"{_describe_damage(state)}; {advice}; {_ACCEPTS}"
     if "MapDiffers" in reasons or state.digest_check.difference is not None:  # also before the audit has ended
         warnings["MapDiffers"] = f"{_describe_difference(state)}; {_describe_remedy(state, has_given_up=has_given_up)}"
     return warnings
@@ -30,6 +31,9 @@ def describe_warnings(state: AppliedState, *, has_given_up: bool) -> dict[str, s
 def _describe_damage(state: AppliedState) -> str:
     if state.evidence.finding is Finding.EMPTIED:
         return "the log has lost all its records"
+    if state.evidence.finding is Finding.ROLLED_BACK:
+        changes = max(1, state.lost.audited.changes)
+        return f"the log has lost its end, with at least {changes} of the changes; a broker may have an old disk"
     return "a replica has found that the log lacks records, so a broker has probably lost a segment or a disk"
 
 

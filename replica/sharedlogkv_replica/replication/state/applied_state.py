@@ -19,8 +19,11 @@ from typing import Final, Protocol
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.access.accounts import ACCOUNTS_PREFIX, AccountChanges, Accounts
+from sharedlogkv_replica.core.announced_urls import AnnouncedUrls
 from sharedlogkv_replica.core.control_records import (
+    BOOKKEEPING_KEYS,
     LEADER_VERSION,
+    UNKNOWN_REVISION,
     BatchHeader,
     Claim,
     Compaction,
@@ -36,11 +39,13 @@ from sharedlogkv_replica.core.control_records import (
     UrlExpiry,
     WriteStop,
     WriteStopEnd,
+    decode_control_record,
     term_of,
 )
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget, MemoryPlan
 from sharedlogkv_replica.core.health.readiness import Readiness, Reason
 from sharedlogkv_replica.core.leadership.ownership import OwnershipTracker
+from sharedlogkv_replica.core.lease.checkpoint_epoch import CheckpointEpoch
 from sharedlogkv_replica.core.lost_revisions import LostRevisions, ReadMark
 from sharedlogkv_replica.core.reads.completeness import Completeness, Moment
 from sharedlogkv_replica.core.records import (
@@ -54,6 +59,7 @@ from sharedlogkv_replica.core.records import (
     origins_of,
     records_from,
 )
+from sharedlogkv_replica.core.repair.common_prefix import CommonPrefix
 from sharedlogkv_replica.core.repair.evidence import Detachment, Evidence
 from sharedlogkv_replica.core.repair.rules import Fact, Verdict
 from sharedlogkv_replica.core.storage.foreign_records import find_foreign
@@ -126,6 +132,7 @@ class AppliedState:
         foreign_records: number of records that another program has written since this replica is ready, although a
             leader counts the changes.
         load: counters of the work, for autoscaling.
+        on_dropped: called when the map is dropped.
         on_failure: ends the follower's run with an exception. One from applying a batch is a bug, and ends the replica.
     """
 
@@ -140,6 +147,7 @@ class AppliedState:
         """Create the state of an empty log that is not open yet."""
         self._on_applied: Callable[[Sequence[tuple[Offset, ControlRecord]]], None] = lambda _: None
         self._on_lost: Callable[[], None] = lambda: None
+        self.on_dropped: Callable[[], None] = lambda: None
         self.on_failure: Callable[[Exception], None] = lambda _: None
         self.store = Store(plan.store_bytes)
         self.recorder = HistoryRecorder(self.store, plan, budget, load)
@@ -182,7 +190,7 @@ class AppliedState:
 
         Args:
             on_applied: called after the map has applied records, with the control records among them.
-            on_lost: called when the map is dropped.
+            on_lost: called when the map stops following the log.
         """
         self._on_applied = on_applied
         self._on_lost = on_lost
@@ -267,6 +275,37 @@ class AppliedState:
         self.evidence.detachment, self.detached_by, self.is_log_open = detachment, str(error), False
         self.judge()
 
+    def rewind(self, prefix: CommonPrefix) -> None:
+        """Move a detached map back to the end of a prefix that lacks only bookkeeping."""
+        parts = self.parts
+        self.store.own_records, parts.superseded_records = prefix.own_records, prefix.superseded_records
+        parts.last_record, parts.last_record_ms = prefix.last_record, prefix.last_record_ms
+        parts.lag.position, parts.urls, parts.checkpoint_epoch = prefix.position, AnnouncedUrls(), CheckpointEpoch()
+        parts.revisions.apply([], prefix.position)  # the revision falls if offsets number the changes
+        self.recorder.record([], [], parts.revisions, before_restart=[])
+        self.digest_check.forget_marks()
+        self.difference_reports.clear()
+
+    def attach(self) -> None:
+        """Let a detached map follow the log again. The election gets the records that it has forgotten."""
+        parts = self.parts
+        parts.lag.end, parts.lag.awaited, parts.freshness.awaited = self.position, None, None
+        self.completeness.rewind(self.position)
+        control_records: list[tuple[Offset, ControlRecord]] = []
+        for offset, key, value, _ in sorted(
+            {*self.store.own_records.newest.values(), *parts.superseded_records.list_all()}
+        ):
+            if key and key.startswith(BOOKKEEPING_KEYS) and (record := decode_control_record(key, value)):
+                control_records.append((offset, _keep_leadership(record)))
+        self.term = Term(0)
+        self._apply_control_records(control_records)
+        self._on_applied(control_records)
+        self.lost.map_attached()
+        if self.lost.pending:
+            self.accounts.keep_copy()  # without a copy, the skip could close the store in doubt
+        self.evidence.attach()
+        self.judge()
+
     def _leave_log(self, error: ReplicaError, acknowledged_end: Position) -> None:
         """End everything that relies on the map's place in the log, and remember this place."""
         position = max(self.position, acknowledged_end)
@@ -294,6 +333,7 @@ class AppliedState:
         if self.evidence.detachment is None:
             self._leave_log(error, acknowledged_end)
         self.has_map, self.is_log_open, self.readiness = False, True, readiness
+        self.on_dropped()
         self.store.clear()
         self.checks.clear()
         self.recorder.map_lost()
@@ -437,7 +477,7 @@ class AppliedState:
         if self.is_restoring:
             self._update_is_restoring()
         if batch.records:
-            self.parts.last_record = batch.records[-1]
+            self.parts.last_record, self.parts.last_record_ms = batch.records[-1], batch.origins[-1].logged_ms
         self.records += len(batch.records)
         self.parts.lag.observe_applied(batch.position, batch.timestamp_ms)
         self.parts.freshness.observe_applied(batch.position)
@@ -473,7 +513,8 @@ class AppliedState:
                 self.parts.restore = record
                 self._update_is_restoring()
             case LossReport() | RevisionSkip():
-                self.lost.apply(record)
+                has_leader = self.parts.revisions.is_numbered_by_leader
+                self.lost.apply(record, kept_revision=UNKNOWN_REVISION if has_leader else offset)
             case UrlAnnouncement() | UrlExpiry():
                 self.parts.urls.apply(record)
             case WriteStop() | WriteStopEnd():
@@ -520,7 +561,7 @@ class AppliedState:
 
 
 def _keep_leadership(record: ControlRecord) -> ControlRecord:
-    """Reduce a snapshot's batch header to the fields for the election. Its digest must not verify the snapshot."""
+    """Reduce a batch header to the fields for the election. Its digest and its requests count only from the log."""
     if not isinstance(record, BatchHeader):
         return record
     return BatchHeader(record.term, record.batch, record.records, record.revision, standbys=record.standbys)

@@ -21,6 +21,7 @@ class MapParts:
         previous_compact_revision: the same for the `Compact` before it, if the log still had that one.
         urls: the URLs at which replicas serve etcd's API.
         last_record: the last record that the map has applied; None if there is none.
+        last_record_ms: its time by the log's clock; 0 if it is unknown.
         restore: the newest record about a restore; None if there is none.
         is_stop_recorded: True if the log has a `WriteStop` that holds.
         checkpoint_epoch: tells a new leader which checkpoints of leases it may use.
@@ -34,6 +35,7 @@ class MapParts:
         self.compact_revision = self.previous_compact_revision = Revision(0)
         self.urls = AnnouncedUrls()
         self.last_record: LogRecord | None = None
+        self.last_record_ms = 0
         self.restore: Restore | None = None
         self.is_stop_recorded = False
         self.checkpoint_epoch = CheckpointEpoch()
