@@ -110,12 +110,14 @@ class Admin:
             await self._store.until(lambda: all(map(is_right, scene.replicas)), "the repair of all maps")
 
     async def accept_damage(self) -> None:
-        """Accept `LogDamaged` at each replica that has this warning."""
+        """Accept `LogDamaged` at one replica that has this warning, or as the operator does at each."""
         self._scene.reach(Rare.ACCEPTED_DAMAGE)
         for replica in self._chance.sample(self._store.replicas, len(self._store.replicas)):
             if "LogDamaged" in (await read_alarms(replica) or ()):
                 reply = await replica.ask("POST", "/loss/accept", port=ADMIN_PORT, body=b"")
                 assert reply.status == 202, reply
+                if self._chance.random() < 0.5:
+                    return
 
     async def accept_lost_beginning(self) -> None:
         """Replace the replicas by ones that expect the log's new beginning, one by one or all at once."""

@@ -76,7 +76,11 @@ class Encryption:
         used = {key.name for key in self._keyring.loaded.values() if key.id.startswith(tuple(ids))}
         scene.reach(Rare.SEVERAL_KEYS, when=len(used) > 1)
         scene.reach(Rare.ENCRYPTED_LOSS, when=scene.losses)
+        end = self._broker.end
         for replica in self._store.replicas:
+            await self._store.until(
+                lambda each=replica: each.app.replica.state.completeness.position >= end, "the keys"
+            )
             needed = {key["name"] for key in (await replica.status())["encryption"]["neededKeys"]}
             if unlisted := used - needed:
                 scene.breach(f"{replica.name} does not list {sorted(unlisted)} among the needed keys")

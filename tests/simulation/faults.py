@@ -18,7 +18,7 @@ from sharedlogkv_replica.errors import ReplicaError
 from sharedlogkv_replica.replication.repair.recounter import recount_once
 from tests.chaos.http_client import ADMIN_PORT
 from tests.simulation.store import MAX_CLOCK_RATE, RECOVERY_SECONDS, Replica, Store
-from tests.simulation.world.log import BROKER_HOST
+from tests.simulation.world.log import BROKER_HOST, Lie
 from tests.simulation.world.network import Link
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault
@@ -397,6 +397,23 @@ async def _break_broker(nemesis: Nemesis, *faults: Fault) -> None:
     broker.fault = None
 
 
+async def mislead(nemesis: Nemesis, victim: Replica) -> None:
+    """The broker is wrong for a moment, to the victim or to all. No replica that was current gives up its map."""
+    store, lie = nemesis.store, nemesis.chance.choice(list(Lie))
+    others = nemesis.chance.choice(([], nemesis.free_replicas))
+    with nemesis.holding(*others):
+        misled, end = (victim, *others), store.broker.end
+        await asyncio.sleep(0.5)
+        states = [each.app.replica.state for each in misled if each.is_ready and each.app.replica.position >= end]
+        maps = [(state, state.evidence) for state in states if state.follows_log and state.verdict.is_complete]
+        store.world.note(f"{lie}, for {[each.name for each in misled]}")
+        with store.broker.lying(lie, *(each.address for each in misled)):
+            await nemesis.wait()
+        await asyncio.sleep(1)
+        await store.until(lambda: all(state.follows_log for state, _ in maps), "the maps to follow the log again")
+        assert all(state.evidence is evidence for state, evidence in maps), "a wrong answer has cost a map"
+
+
 async def forget_producer(nemesis: Nemesis, _: Replica) -> None:
     """The next claim gets a new producer id, so it must fence the old one by itself."""
     nemesis.store.broker.forget_producer()
@@ -410,7 +427,7 @@ async def abort_foreign_transaction(nemesis: Nemesis, _: Replica) -> None:
 FAULTS: Final[tuple[Breakage, ...]] = (
     *(kill, power_off, kill_all, stop, pause, transfer, stop_writes, set_clock),
     *(cut_peers, cut_log, isolate, slow_down, overtake, lose_answers, reset_connections, fall_behind_compaction),
-    *(compact, compact_and_kill, lose_appends, break_broker, forget_producer, abort_foreign_transaction),
+    *(compact, compact_and_kill, lose_appends, break_broker, forget_producer, abort_foreign_transaction, mislead),
 )
 MAP_FAULTS: Final[tuple[Breakage, ...]] = (spoil_digest, spoil_value)
 _LEADER_FAULTS: Final = (overtake, lose_answers, transfer)

@@ -1,8 +1,8 @@
 """The invariants that hold at every moment of a run. These checks look into the replicas.
 
 1. A Ready replica has the true keys of its revision, unless the log is damaged.
-2. Apart from a lost tail, no acknowledged key leaves the last running replica that has it, unless a person has accepted
-   the loss.
+2. No acknowledged key leaves the last running replica that has it, unless a person has accepted the loss. The only
+   exception is a log that has gone back by at most a minute, to a state that the store has had.
 3. An incomplete replica writes nothing as the leader while a complete replica runs undisturbed.
 4. No replica raises an alarm without its fault, nor rejects a snapshot as wrong.
 5. A closed store serves no anonymous client.
@@ -25,6 +25,7 @@ from tests.simulation.faults import (
     MAP_FAULTS,
     break_broker,
     fall_behind_compaction,
+    mislead,
     spoil_digest,
     spoil_value,
     stop_writes,
@@ -38,9 +39,11 @@ from tests.simulation.world.network import HostProcess
 
 _LOOK_SECONDS: Final = 0.1
 _LIE_SECONDS: Final = 15.0  # from the beginning of `donor_lies` until its snapshot is rejected
+_SHORT_TAIL_MS: Final = 60_000
 _ASK_SECONDS: Final = 1.5
 _ALARMS_OF_FAULTS: Final = {
     break_broker: {"WritesRefused"},
+    mislead: {"TopicLost", "lastCopy", "detached"},
     stop_writes: {"WritesStopped"},
     fall_behind_compaction: {"detached", "incomplete", "DeletionsMayBeMissing"},
     spoil_digest: {"MapDiffers", "incomplete"},
@@ -70,6 +73,17 @@ class Invariants:
         replayed, keys = replay_keys(remaining), self._scene.model.head.keys
         self._endangered = {key: stored for key, stored in keys.items() if replayed.get(key) != stored}
         self._check_last_copies()
+
+    def guard_lost_tail(self) -> None:
+        """Call `guard_lost_keys` after the log has lost its tail, unless the exception of invariant 2 applies."""
+        broker = self._scene.store.broker
+        replayed = replay_keys(broker.records)
+        for state in self._scene.model.head.lineage():
+            if state.keys == replayed:
+                return
+            if state.appended_ms < broker.appended_ms - _SHORT_TAIL_MS:
+                break
+        self.guard_lost_keys(broker.records)
 
     def release_lost_keys(self) -> None:
         """End `guard_lost_keys`, because a person accepts the loss."""

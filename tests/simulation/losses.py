@@ -2,7 +2,9 @@
 
 | loss | the store must | it ends when |
 |---|---|---|
-| tail | replay, skip revisions and warn | the store has skipped |
+| only heartbeats | go on with its maps, and skip revisions | the store has skipped |
+| a short tail | replay, skip revisions and warn | the store has skipped |
+| an old disk; a tail after compaction | keep its maps, warn, and answer only eventual reads | a person accepts it |
 | beginning, middle | keep its maps, warn, and let only complete replicas lead | a person accepts it |
 | a broker's bad copy | do the same | the replicas find the log whole |
 | the topic; the tail of a damaged log | keep its maps, warn, and answer only eventual reads | a person accepts it |
@@ -24,11 +26,12 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Set
 from contextlib import ExitStack, asynccontextmanager
 from typing import Final
 
-from sharedlogkv_replica.core.records import Position
+from sharedlogkv_replica.core.control_records import BOOKKEEPING_KEYS
+from sharedlogkv_replica.core.records import START, Position
 from tests.simulation.admin import Admin
 from tests.simulation.clients.lasting import LastingClients
 from tests.simulation.donor_faults import donor_is_old
-from tests.simulation.faults import MAP_FAULTS, fall_behind_compaction, kill, stop
+from tests.simulation.faults import MAP_FAULTS, fall_behind_compaction, kill, mislead, stop
 from tests.simulation.invariants import Invariants, read_alarms
 from tests.simulation.model import replay_keys
 from tests.simulation.rare_states import Rare
@@ -38,6 +41,7 @@ from tests.simulation.store import RECOVERY_SECONDS, Replica
 from tests.support.log.memory import Fault
 
 _AFTERMATH_SECONDS: Final = 6.0
+_OLD_DISK_SECONDS: Final = 75.0
 _REPORT_SECONDS: Final = 2.0
 _AUDIT_SECONDS: Final = 900.0
 """Within this time, replicas notice that a damaged log is whole again."""
@@ -67,6 +71,7 @@ class Losses:
         self._clients = clients
         self._store, self._broker, self._nemesis = scene.store, scene.store.broker, scene.nemesis
         self._chance = scene.world.chance("losses")
+        self._last_keeper = None  # its process
         self._marker = ""  # a key that the present loss destroys
 
     async def carry_out(self, loss: Loss) -> None:
@@ -76,10 +81,16 @@ class Losses:
         scene.busy.set()
         scene.reached[loss] += 1
         self._chance = scene.world.chance(f"loss after {scene.losses}")  # independent of the run so far
-        scene.keeper = self._chance.choice(scene.replicas)
+        scene.keeper = scene.replicas[0] if scene.settings.has_one_keeper else self._chance.choice(scene.replicas)
+        scene.reach(Rare.TROUBLES_IN_A_ROW, when=scene.keeper.process is self._last_keeper)
+        self._last_keeper = scene.keeper.process
         match loss:
             case Loss.TAIL:
                 await self._lose_tail()
+            case Loss.HEARTBEATS:
+                await self._lose_heartbeats()
+            case Loss.OLD_DISK | Loss.COMPACTED_TAIL:
+                await self._go_back(loss)
             case Loss.BEGINNING | Loss.MIDDLE:
                 await self._lose_old_records(loss)
             case Loss.BAD_COPY:
@@ -91,14 +102,17 @@ class Losses:
         self._invariants.allowed_alarms &= _SKIP_ALARMS
         await self._admin.set_up()
         self._clients.start()
+        if scene.settings.has_one_keeper:
+            await self._mislead(scene.replicas[0])
 
     # --- the losses --------------------------------------------------------------------------------------------------
 
     async def _lose_tail(self) -> None:
         scene, model = self._scene, self._scene.model
         async with self._striking(Loss.TAIL) as (start, _):
+            marker = model.head.keys[self._marker.encode()]
             self._cut_tail(start)
-            lost = model.highest_revision
+            kept, lost = model.head.revision, model.highest_revision
         await self._store.until(lambda: model.head.revision > lost, "the skip")
         for replica in scene.replicas:
             await self._await_alarms(replica, _SKIP_ALARMS)
@@ -106,7 +120,41 @@ class Losses:
         newcomer = await self._add_newcomer()
         await self._await_alarms(newcomer, _SKIP_ALARMS)
         await self._invariants.check_closed(newcomer)
+        await self._check_tokens(kept=kept, lost=marker.version)
         await self._remove(newcomer)
+
+    async def _lose_heartbeats(self) -> None:
+        scene, broker = self._scene, self._broker
+        self._clients.stop()
+        end = START
+        while any(at >= end and not key.startswith(BOOKKEEPING_KEYS) for at, key, _, _ in broker.records):
+            end = broker.end
+            await asyncio.sleep(scene.settings.lease_seconds + 1)
+            await self._admin.await_replicas()
+        drops, revision = self._count_drops(), scene.model.highest_revision
+        self._cut_tail(end)
+        await self._store.until(lambda: scene.model.head.revision > revision + 10**6, "the skip")
+        await self._await_health(RECOVERY_SECONDS)
+        if self._count_drops() > drops:
+            scene.breach("a replica has dropped its map, although the log lacks no change")
+
+    async def _go_back(self, loss: Loss) -> None:
+        scene, broker = self._scene, self._broker
+        for key in (f"marker.{scene.losses}", f"after-marker.{scene.losses}"):  # no state has only the second key
+            await self._admin.put(key, value=b"earlier")
+        async with self._striking(loss) as (start, _):
+            if loss is Loss.COMPACTED_TAIL:
+                lag_seconds, broker.compaction_lag_seconds = broker.compaction_lag_seconds, 0
+                broker.compact_below(start)
+                broker.compaction_lag_seconds = lag_seconds
+            self._clients.stop()  # until the keeper reaches the log, a replica that has not seen the loss may write
+            self._note_damage(loss, {"LogDamaged"})
+            self._cut_tail(start)
+            scene.model.is_suspended = True
+        await self._await_alarms(scene.keeper, {"LogDamaged", "lastCopy", "detached"})
+        await self._run_faults()
+        await self._check_detached(scene.keeper)
+        await self._accept(self._admin.accept_damage)
 
     async def _lose_old_records(self, loss: Loss) -> None:
         scene, broker = self._scene, self._broker
@@ -122,6 +170,9 @@ class Losses:
         newcomer = await self._add_newcomer()
         await self._check_damaged_store(warning)
         await self._remove(newcomer)
+        if self._chance.random() < 0.5:
+            scene.reach(Rare.MISLED_LAST_COPY)
+            await self._mislead(scene.keeper)
         if ending == "tail":
             await self._lose_tail_too()
             return
@@ -180,6 +231,9 @@ class Losses:
         scene.keeper, scene.model.is_exact = None, False
         for replica in scene.replicas:
             replica.kill()
+        await asyncio.sleep(scene.settings.write_timeout_seconds)  # so that no append is on its way
+        self._broker.deliver_late()
+        scene.model.forget_lost_claims()
         await self._store.start()
         await self._admin.put("incomplete")
         for replica in scene.replicas:
@@ -193,12 +247,13 @@ class Losses:
         """Write records, and yield their offsets for the block to destroy. Meanwhile each replica suffers its fate."""
         scene, broker, nemesis = self._scene, self._broker, self._nemesis
         start, closes = broker.end, scene.settings.closure is Closure.LATE and not scene.is_closed
-        fates = self._choose_fates(must_all_know=loss is Loss.EMPTIED or (closes and loss is Loss.TAIL))
+        is_tail = loss in (Loss.TAIL, Loss.OLD_DISK, Loss.COMPACTED_TAIL)
+        fates = self._choose_fates(must_all_know=loss is Loss.EMPTIED or (closes and is_tail))
         others = [replica for replica in scene.replicas if replica is not scene.keeper]
         has_straggler = loss is Loss.TAIL and others and self._chance.random() < 0.5
         if has_straggler:  # it keeps the lost tail until after the skip
             fates |= {scene.keeper: _Fate.NONE, others[0]: _Fate.CUT_LOG}
-        if loss is Loss.TAIL:
+        if is_tail:
             fates |= {each: _Fate.KILLED for each in others if each.has_term and fates[each] is _Fate.BEHIND}
         if closes:
             scene.reach(Rare.LOST_AUTH_ENABLE, when=loss in (Loss.TAIL, Loss.BEGINNING, Loss.MIDDLE))
@@ -209,6 +264,10 @@ class Losses:
             for replica in [replica for replica, fate in fates.items() if fate is _Fate.BEHIND]:
                 stack.enter_context(replica.cut_from_log())
             end = await self._write_doomed_records(5 if has_straggler else self._chance.choice((0, 1, 3)))
+            if loss is Loss.OLD_DISK:
+                scene.busy.clear()
+                await asyncio.sleep(_OLD_DISK_SECONDS)
+                scene.busy.set()
             is_keeper_silent = loss is Loss.BEGINNING and fates[scene.keeper] is not _Fate.NONE
             if loss in (Loss.MIDDLE, Loss.BAD_COPY) or (is_keeper_silent and scene.settings.has_leader):
                 check = scene.keeper.app.replica.state.digest_check
@@ -284,7 +343,16 @@ class Losses:
         self._scene.losses += 1
         self._invariants.allowed_alarms |= _SKIP_ALARMS | {"detached"}
         self._broker.lose_from(end)
+        self._invariants.guard_lost_tail()
         self._scene.model.lose_from(end)
+
+    def _count_drops(self) -> int:
+        return sum(len(each.logged("stopped following the log")) for each in self._scene.replicas)
+
+    async def _mislead(self, replica: Replica) -> None:
+        self._nemesis.counts[mislead.__name__] += 1
+        with self._nemesis.holding(replica):
+            await mislead(self._nemesis, replica)
 
     def _note_damage(self, loss: Loss, alarms: Set[str]) -> None:
         self._scene.damage = loss
@@ -362,6 +430,19 @@ class Losses:
                     lambda each=replica: not each.is_ready or scene.is_complete(each), f"{replica.name} to be NotReady"
                 )
         await self._check_marker(scene.keeper)
+
+    async def _check_tokens(self, *, kept: int, lost: int) -> None:
+        """Read the lost marker at each replica, with the token of the last kept revision, and with its own token."""
+        await self._await_health(RECOVERY_SECONDS)
+        await self._admin.await_replicas()
+        for replica in self._store.replicas:
+            for revision, status in ((kept, 404), (lost, 410)):
+                reply = await replica.ask(
+                    "GET", f"/v1/kv/{self._marker}", slkv_token=f"{self._broker.log_id}:{revision}"
+                )
+                if reply.status != status:
+                    self._scene.breach(f"{replica.name} answers the token {revision} with {reply.status}, not {status}")
+        self._scene.reach(Rare.LOST_TOKEN)
 
     async def _check_detached(self, replica: Replica) -> None:
         await self._check_marker(replica)

@@ -50,6 +50,7 @@ class State:
         parent: the previous state; None at the start, and after an accepted loss.
         changes: the new value of each key that this revision has changed; None for a deletion.
         is_lost: True if the revision was part of a lost tail.
+        appended_ms: the log's time of its records.
     """
 
     revision: int
@@ -59,6 +60,7 @@ class State:
     parent: "State | None" = None
     changes: dict[bytes, bytes | None] = field(default_factory=dict)
     is_lost: bool = False
+    appended_ms: int = 0
 
     def as_map(self) -> Map:
         """Return the version and the value of each key."""
@@ -133,10 +135,14 @@ class Model:
         self.head = self.base = State(revision, -1, keys, key_sum)
         self.states.append(self.head)
         self.is_suspended, self.is_exact = False, True
+        self.forget_lost_claims()
+        self._read_leases()
+
+    def forget_lost_claims(self) -> None:
+        """Judge the fence only from the log's last claim on, because no replica knows the lost ones."""
         self.check_fence()
         claims = [each for each in _decode_control_records(self._broker.records) if isinstance(each.record, Claim)]
         self._control_records = claims[-1:]
-        self._read_leases()
 
     def check_fence(self) -> None:
         """Report each batch that the log has from a former leader, or twice."""
@@ -182,6 +188,7 @@ class Model:
             self._report(f"revision {revision} gets a second meaning at offset {offset}")
             self.states = [state for state in self.states if state.revision < revision]
         self.head = State(revision, offset, dict(self.head.keys), self.head.key_sum, self.head)
+        self.head.appended_ms = self._broker.appended_ms
         self.states.append(self.head)
 
     def _check_counts(self, key: bytes, rev: bytes) -> None:

@@ -59,6 +59,11 @@ class Rare(enum.StrEnum):
     NO_COMPLETE_REPLICA = "an incomplete replica leads, because no complete one is left"
     TWO_LOSSES = "a damaged log loses its tail"
     ACCEPTED_DAMAGE = "a person accepts a damaged log"
+    ATTACHED_AGAIN = "a detached map follows the log again"
+    MISLED_LAST_COPY = "a broker misleads a replica that has the last copy"
+    TROUBLES_IN_A_ROW = "one process lives through several losses"
+    LOST_TOKEN = "the token of a lost write is refused"
+    FAR_LOG = "the log is far during the whole run"
 
     ENCRYPTED = "the topic is encrypted"
     ENCRYPTED_LOSS = "an encrypted topic loses records"
@@ -78,6 +83,9 @@ _DRAWN_STATES: Final = (
     Rare.NO_COMPLETE_REPLICA,
     Rare.TWO_LOSSES,
     Rare.ACCEPTED_DAMAGE,
+    Rare.MISLED_LAST_COPY,
+    Rare.TROUBLES_IN_A_ROW,
+    Rare.FAR_LOG,
     Rare.ENCRYPTED,
     Rare.ENCRYPTED_LOSS,
 )
@@ -98,6 +106,7 @@ _MESSAGES: Final = {
     f"{_GIVEN_UP}: differs": Rare.WRONG_SNAPSHOT,
     f"{_GIVEN_UP}: damaged": Rare.WRONG_SNAPSHOT,
     "the leader's map is spoiled": Rare.WRONG_LEADER,
+    "the map follows the log again": Rare.ATTACHED_AGAIN,
     "the map differs": Rare.WRONG_MAP,
 }
 

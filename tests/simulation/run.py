@@ -21,11 +21,12 @@ from tests.simulation.final_checks import check_final_state
 from tests.simulation.invariants import Invariants
 from tests.simulation.losses import Losses
 from tests.simulation.races import run_long_waits, run_races
-from tests.simulation.rare_states import count_logged_states
+from tests.simulation.rare_states import Rare, count_logged_states
 from tests.simulation.rounds import Round
 from tests.simulation.scene import ADMIN_TOKEN, Scene
 from tests.simulation.settings import Settings
 from tests.simulation.store import Store
+from tests.simulation.world.log import BROKER_HOST
 from tests.simulation.world.world import World
 from tests.support.background import in_background
 
@@ -111,6 +112,7 @@ async def _play(world: World, settings: Settings, report: Report, counts: Counte
     admin, invariants, clients = Admin(scene), Invariants(scene), LastingClients(scene)
     losses = Losses(scene, admin, invariants, clients)
     encryption = Encryption(scene) if settings.is_encrypted else None
+    scene.reach(Rare.FAR_LOG, when=settings.far_seconds)
     for replica in scene.replicas:
         scene.nemesis.start(replica)
     async with in_background(invariants.run):
@@ -142,6 +144,7 @@ def _build_store(world: World, settings: Settings, folder: Path) -> Store:
     )
     store.set_options({"access-file": write_access_file(settings, folder), "topic-id": store.broker.log_id})
     store.access_token, appends = ADMIN_TOKEN, world.chance("appends")
+    world.network.far[BROKER_HOST] = settings.far_seconds
     store.broker.shows_only_durable_records = not settings.is_old_broker
     store.broker.draw_write_seconds = lambda: settings.append_seconds * appends.lognormvariate(0, 0.5)
     return store

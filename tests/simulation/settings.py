@@ -45,6 +45,9 @@ class Loss(enum.StrEnum):
     """The ways in which the log loses records."""
 
     TAIL = "lost tail"
+    HEARTBEATS = "lost heartbeats"
+    OLD_DISK = "old disk"
+    COMPACTED_TAIL = "lost tail after compaction"
     BEGINNING = "lost beginning"
     MIDDLE = "lost middle"
     BAD_COPY = "bad copy"
@@ -57,6 +60,8 @@ _MODE_WEIGHTS: Final = {WriteMode.LEADER: 17, WriteMode.LEADERLESS: 2, WriteMode
 _LOSSES: Final = (*Loss, Loss.TAIL, Loss.TAIL, Loss.TAIL, Loss.BEGINNING, Loss.MIDDLE)
 _LOSSES_WITHOUT_LEADER: Final = (Loss.BEGINNING, Loss.DELETED, Loss.RECREATED)
 """Without a leader's digests and claims, the other losses may stay unnoticed."""
+_SURVIVED_LOSSES: Final = (Loss.TAIL, Loss.HEARTBEATS, Loss.OLD_DISK, Loss.COMPACTED_TAIL, Loss.BAD_COPY)
+"""These end without a restart of all replicas."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -82,6 +87,8 @@ class Settings:
         append_seconds: median time that the broker needs to write a batch.
         is_old_broker: True if the broker says that it may show records that are not durable, as Kafka before 3.7.
         is_encrypted: True if the replicas encrypt the topic.
+        far_seconds: additional time of each packet to or from the broker.
+        has_one_keeper: True if one process lives through all losses, and is misled after each.
     """
 
     write_mode: WriteMode
@@ -102,6 +109,8 @@ class Settings:
     append_seconds: float
     is_old_broker: bool
     is_encrypted: bool
+    far_seconds: float
+    has_one_keeper: bool
 
     @classmethod
     def choose(cls, chance: random.Random) -> Self:
@@ -125,7 +134,11 @@ class Settings:
         if has_leader and replicas > 1:
             faults += some(DONOR_FAULTS, 0.6) + some(MAP_FAULTS, 0.25)
         lease_seconds, write_timeout_seconds = chance.choice((1, 3, 3, 10)), chance.choice((1, 5, 5))
-        is_slow = chance.random() < 0.2 and lease_seconds >= 3 and write_timeout_seconds >= 5
+        is_patient = lease_seconds >= 3 and write_timeout_seconds >= 5
+        is_slow = chance.random() < 0.2 and is_patient
+        has_one_keeper = has_leader and len(losses) > 1 and chance.random() < 0.4
+        if has_one_keeper:
+            losses = chance.choices(_SURVIVED_LOSSES, k=3)
         return cls(
             write_mode=write_mode,
             features=features,
@@ -145,6 +158,8 @@ class Settings:
             append_seconds=0.3 if is_slow else 0.0,
             is_old_broker=chance.random() < 0.2,
             is_encrypted=chance.random() < 0.25 and write_mode is not WriteMode.READ_ONLY,
+            far_seconds=chance.choice((0, 0, 0, 0.03, 0.1)) if is_patient and not is_slow else 0,
+            has_one_keeper=has_one_keeper,
         )
 
     @property
@@ -156,6 +171,7 @@ class Settings:
     def summary(self) -> str:
         """The kind of the store, its clients and its losses."""
         kind = f"{self.replicas} x {self.write_mode.value}{', encrypted' if self.is_encrypted else ''}"
+        kind += ", far log" * bool(self.far_seconds) + ", one keeper" * self.has_one_keeper
         return ", ".join((kind, self.closure, *self.features, *self.losses))
 
     @property

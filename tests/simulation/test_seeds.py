@@ -1,12 +1,14 @@
 """The seeds that every test run has, and the evidence that runs repeat and can fail."""
 
 import asyncio
+import math
 import multiprocessing
 import os
 from concurrent.futures import ProcessPoolExecutor
 
 import pytest
 
+from sharedlogkv_replica.core.repair import audit
 from sharedlogkv_replica.core.repair.rules import RULES, Drop, Fact, May
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.replication.replica import Replica
@@ -31,6 +33,8 @@ SMALL = {
     "slowdown": 16,
     "append_seconds": 0,
     "is_encrypted": False,
+    "far_seconds": 0,
+    "has_one_keeper": False,
 }
 
 
@@ -70,6 +74,12 @@ def test_the_checks_find_a_follower_that_asks_for_no_read_index(tmp_path, monkey
     monkeypatch.setattr(Replica, "read_index", own_position)
     mix = SMALL | {"faults": (cut_log,), "fault_seconds": 20, "nemeses": 1, "slowdown": 4}
     assert any("which was acknowledged before" in breach for breach in simulate(1, tmp_path, **mix).breaches)
+
+
+@pytest.mark.parametrize("loss", [Loss.OLD_DISK, Loss.COMPACTED_TAIL])
+def test_the_checks_find_a_replica_that_gives_up_any_tail(loss, tmp_path, monkeypatch):
+    monkeypatch.setattr(audit, "find_start_of_loss", lambda *_: math.inf)
+    assert "the last copy of" in "".join(simulate(1, tmp_path, **SMALL | {"losses": (loss,), "replicas": 1}).breaches)
 
 
 @pytest.mark.parametrize(
