@@ -111,6 +111,23 @@ async def test_wrong_answers_cost_neither_a_map_nor_a_warning(store):
     assert [await each.warnings() for each in store.replicas] == [[], []]
 
 
+@in_modes("Leader")
+async def test_an_end_that_is_too_low_only_during_the_audit_costs_no_map(store):
+    log = store.replicas[1].app.replica.log
+    find_end, end = log._find_end, store.broker.end
+    await write(store, "lock", "bob")
+
+    async def answer_low(*, is_last):
+        if is_last:
+            log._find_end = find_end
+        return end
+
+    with store.broker.lying(Lie.UNKNOWN_TOPIC, "replica2"):
+        await asyncio.sleep(5)
+        log._find_end, log._find_stable_end = (functools.partial(answer_low, is_last=each) for each in (False, True))
+    await assert_maps_go_on(store)
+
+
 @pair()
 async def test_a_retry_after_wrong_answers_does_not_write_twice(store):
     send = functools.partial(store.replicas[0].ask, "PUT", "/v1/kv/key", body=b"1", idempotency_key="once")

@@ -138,7 +138,7 @@ class Auditor:
         self._is_finding_told = False
 
     async def _examine(self, trouble: Trouble, marks: MapMarks) -> Finding | None:
-        """Return the finding; None if there is nothing to judge, because the map follows the log again or is gone."""
+        """Return the finding; None if the map follows the log again, or if the map or the log has changed."""
         state, evidence = self._state, self._state.evidence
         await self._check_log()
         is_cut = trouble.detachment is not None and not await self._does_log_continue()
@@ -149,7 +149,7 @@ class Auditor:
             return Finding.DAMAGED if marks.is_log_suspect else Finding.NO_LOSS  # a scan is useless, or does not fit
         sums = await self._scanner.sum_log(marks, with_prefix=is_cut)
         await self._check_log()
-        if state.evidence is not evidence:
+        if (is_cut and await self._does_log_continue()) or state.evidence is not evidence:  # one answer proves no loss
             return None
         finding, evidence.log_accepted_at = judge(sums, marks), sums.accepted_at
         self._read_along(sums.end if finding.is_loss and trouble.detachment else None)
