@@ -2,10 +2,11 @@
 
 import asyncio
 import functools
+from unittest import mock
 
 import pytest
 
-from sharedlogkv_replica.core.records import Entry
+from sharedlogkv_replica.core.records import BARRIER, Entry
 from tests.simulation.scenarios.scenario import find_roles, scenario
 from tests.simulation.scenarios.test_encryption import encrypted, start_with_lock, switch_key
 from tests.simulation.scenarios.test_last_copy import DETACHED, get, join_by_replay, post, put
@@ -64,6 +65,8 @@ async def message(replica, reason):
 
 async def assert_maps_go_on(store):
     await asyncio.sleep(15)
+    for each in store.replicas:
+        assert each.app.replica.state.parts.lag.end <= store.broker.end
     await write(store, "next")
     for each in store.replicas:
         assert (await get(each, "next"), each.logged("stopped following the log")) == ("1", [])
@@ -126,6 +129,31 @@ async def test_an_end_that_is_too_low_only_during_the_audit_costs_no_map(store):
         await asyncio.sleep(5)
         log._find_end, log._find_stable_end = (functools.partial(answer_low, is_last=each) for each in (False, True))
     await assert_maps_go_on(store)
+
+
+@pair()
+async def test_a_misled_follower_knows_its_leader_again(store):
+    leader, follower = await find_roles(store)
+    with store.broker.lying(Lie.UNKNOWN_TOPIC, follower.address):
+        await asyncio.sleep(5)
+    await assert_maps_go_on(store)
+    assert await find_roles(store) == [leader, follower]
+    assert len(leader.logged("became the leader")) == 1
+
+
+@in_modes("Leader")
+async def test_a_report_of_a_lost_end_is_withdrawn_if_the_log_is_whole_after_all(store):
+    log, end = store.replicas[1].app.replica.log, store.broker.end
+    await write(store, "lock", "bob")
+    await asyncio.sleep(80)
+    low = mock.AsyncMock(return_value=end)
+    with mock.patch.multiple(log, _find_end=low, _find_stable_end=low):
+        with store.broker.lying(Lie.UNKNOWN_TOPIC, "replica2"):
+            await asyncio.sleep(5)
+        await assert_kept(store.replicas[1:])
+    await asyncio.sleep(60)
+    await assert_maps_go_on(store)
+    assert [await each.warnings() for each in store.replicas] == [["WritesLost"]] * 2
 
 
 @pair()
@@ -271,7 +299,10 @@ async def test_every_replica_refuses_the_tokens_of_lost_writes_also_after_a_late
         tokens |= {await write(store, "lock", name): 410 for name in ("bob", "eve")}
         store.broker.lose_from(end)
         await assert_replayed(store, 2)
+    with store.broker.lying(Lie.UNKNOWN_TOPIC, "replica2"):
+        await asyncio.sleep(5)
     await compact(store)
+    assert len({(await each.status())["store"]["skippedTo"] for each in store.replicas}) == 1
     assert "at least 2 changes are lost" in await message(await join_by_replay(store), "WritesLost")
     for each in store.replicas:
         for target in ("/v1/kv/lock", "/v1/kv/lock?consistency=linearizable", "/v1/kv?prefix=lock"):
@@ -294,7 +325,75 @@ async def test_a_read_that_waits_for_a_lost_write_fails_and_a_watch_is_told_to_l
     assert watch.json["type"].endswith("history-gone")
 
 
+@in_modes("Leader")
+async def test_a_lost_lease_is_a_change_and_a_lost_request_can_be_repeated(store):
+    replica, end = store.replicas[0], store.broker.end
+    assert (await replica.ask("POST", "/v1/leases?ttl=600", body=b"")).status == 201
+    store.broker.lose_from(end)
+    await asyncio.sleep(15)
+    assert [len(each.app.replica.store.leases.granted) for each in store.replicas] == [0, 0]
+
+    end = store.broker.end
+    assert await put(replica, "brief", idempotency_key="once") == 204
+    await write(store, "brief", None)
+    store.broker.lose_from(end)
+    await assert_replayed(store, 2)
+    assert await put(replica, "brief", idempotency_key="once") == 204
+    assert await get(replica, "brief", "linearizable") == "1"
+
+
+@in_modes("Leaderless")
+async def test_a_short_tail_is_noticed_if_an_equal_record_has_taken_its_last_offset_during_an_outage(store):
+    end = store.broker.end
+    await write(store, "lock", "bob")
+    store.broker.append([BARRIER])
+    await asyncio.sleep(1)
+    store.broker.fault = Fault.UNREACHABLE
+    await asyncio.sleep(100)
+    store.broker.lose_from(end)
+    store.broker.append([BARRIER] * 2)
+    store.broker.fault = None
+    await asyncio.sleep(3)
+    store.broker.append([BARRIER])
+    await assert_replayed(store, 1)
+
+
 # --- it lacks more, or there is no proof ---
+
+
+@in_modes("ReadOnly")
+async def test_a_map_is_kept_if_other_records_with_old_timestamps_have_its_offsets(store):
+    await write(store, "lock", "bob")
+    broker, origin = store.broker, store.broker.stored.origins[-1]
+    broker.lose_from(broker.end - 1)
+    broker.append([Entry(b"other", b"1")] * 2)
+    broker.stored.origins[-2] = origin
+    await assert_kept(store.replicas)
+
+
+@in_modes("Leaderless")
+async def test_a_history_from_a_compacted_log_proves_no_earlier_state(store):
+    await write(store, "later")
+    end = store.broker.end
+    await write(store, "lock", "bob")
+    await compact(store)
+    new = await join_by_replay(store, 2)
+    store.broker.lose_from(end)
+    await assert_kept([new])
+
+
+@in_modes("Leader")
+async def test_the_token_of_a_write_in_a_lost_segment_is_refused_after_the_acceptance(store):
+    start = store.broker.end
+    token = await write(store, "lock", "bob")
+    end = store.broker.end
+    await asyncio.sleep(5)
+    store.broker.lose_between(start, end)
+    await join_by_replay(store)
+    assert await read_with(token, store.replicas[0]) == 200
+    await post(store.replicas[0], "/loss/accept")
+    await asyncio.sleep(15)
+    assert [await read_with(token, each) for each in store.replicas] == [410] * 3
 
 
 @in_modes()
