@@ -76,7 +76,7 @@ class SelfishDelivery(BatchDelivery):
 
     async def raise_epoch(self, coordinator: Coordinator, deadline: float) -> ProducerIdentity:
         """Raise the epoch of a transactional id that no other replica uses."""
-        own = Coordinator(self._partition_leader.partition.brokers, f"{coordinator.transactional_id}-{OWN_ID}")
+        own = Coordinator(self._partition_leader.partition, f"{coordinator.transactional_id}-{OWN_ID}")
         return await super().raise_epoch(own, deadline)
 
 

@@ -12,6 +12,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from sharedlogkv.kafka.cluster.address import Address
+from sharedlogkv.kafka.cluster.backoff import REFUSAL_SECONDS
 from sharedlogkv.kafka.cluster.brokers import Brokers
 from sharedlogkv.kafka.cluster.connection import BrokerConnection
 from sharedlogkv.kafka.cluster.metadata import Metadata, PartitionMetadata
@@ -159,7 +160,13 @@ class ModelConnection(BrokerConnection):
         super().__init__(ADDRESS, Wire().channel)
         self.versions = dict.fromkeys(range(64), (0, 12))
 
+    def _lose(self, happening: Happening) -> ConnectionError:
+        self.abort()
+        return ConnectionError(happening.value)
+
     async def describe(self, topic: str | None, *, with_operations: bool = False) -> Metadata:
+        if self._denied:  # A refused connection is kept for this time. One step of the script is one refusal.
+            await asyncio.sleep(REFUSAL_SECONDS)
         return Metadata({0: ADDRESS}, {0: PartitionMetadata(0)}, 29 if self._denied else 0)
 
     async def find_coordinator(self, transactional_id: str) -> tuple[int, Address]:
@@ -174,7 +181,7 @@ class ModelConnection(BrokerConnection):
     def _init_producer_id(self, transactional_id: str | None) -> tuple[int, ProducerIdentity]:
         match self._partition.happens():
             case Happening.REQUEST_LOST | Happening.ANSWER_LOST as happening:
-                raise ConnectionError(happening.value)
+                raise self._lose(happening)
             case Happening.NOT_LEADER:
                 return 15, ProducerIdentity(-1, -1)
             case Happening.DENIED:
@@ -195,17 +202,17 @@ class ModelConnection(BrokerConnection):
             case Happening.ANSWERED:
                 return partition.append(batch)
             case Happening.REQUEST_LOST:
-                raise ConnectionError(happening.value)
+                raise self._lose(happening)
             case Happening.ANSWER_LOST:
                 partition.append(batch)
-                raise ConnectionError(happening.value)
+                raise self._lose(happening)
             case Happening.LATE:
                 partition.arrive_later(batch)
-                raise ConnectionError(happening.value)
+                raise self._lose(happening)
             case Happening.HANGS | Happening.HANGS_LATE:
                 partition.append(batch) if happening is Happening.HANGS else partition.arrive_later(batch)
                 await asyncio.sleep(3600)
-                raise ConnectionError(happening.value)
+                raise self._lose(happening)
             case Happening.NOT_LEADER:
                 return 6, -1
             case Happening.STEPPED_DOWN:

@@ -66,7 +66,7 @@ class Contest:
     def _new_writer(self) -> FencedWriter:
         link = self.partition.build_leader()
         delivery = BatchDelivery(link, counters=self.counters)
-        coordinator = Coordinator(link.partition.brokers, "t")
+        coordinator = Coordinator(link.partition, "t")
         return FencedWriter(
             delivery.append,
             lambda deadline: delivery.raise_epoch(coordinator, deadline),

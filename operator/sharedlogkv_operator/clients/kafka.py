@@ -6,6 +6,7 @@ the store's conditions.
 
 import asyncio
 import contextlib
+import functools
 import ssl
 from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Final, Protocol
@@ -19,6 +20,7 @@ from sharedlogkv.kafka.admin.errors import AdminError, ConnectionRejected, NoCre
 from sharedlogkv.kafka.admin.queries import Boundary
 from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv.kafka.cluster.credentials import Credentials
+from sharedlogkv.kafka.cluster.doubt import Doubted
 from sharedlogkv.kafka.cluster.metadata import Metadata
 from sharedlogkv.kafka.cluster.partition import Partition
 from sharedlogkv.kafka.login import OAuthBearer
@@ -50,6 +52,9 @@ TOKEN_WAITS: Final = 3
 
 POLL_SECONDS: Final = 0.05
 
+PARTITIONS_LIMIT: Final = 4096
+"""A client remembers the answers about this many topics."""
+
 REQUIRED_ACLS: Final[Mapping[str, str]] = {
     "describe_topics": "Describe",
     "describe_configs": "DescribeConfigs",
@@ -76,8 +81,12 @@ TRANSIENT_ERRORS: Final = frozenset(
 class KafkaAdmin(Protocol):
     """The topic operations of a Kafka cluster. A failed call raises `KafkaUnavailable` or `KafkaRefused`."""
 
-    async def describe_topic(self, name: str) -> ObservedTopic | None:
-        """Returns the topic, or None if it does not exist. Refuses a broker without topic ids."""
+    async def describe_topic(self, name: str, bound_id: str | None = None) -> ObservedTopic | None:
+        """Returns the topic, or None if it does not exist. Refuses a broker without topic ids.
+
+        The topic with `bound_id` counts as missing or replaced only once the brokers have agreed on that for seconds.
+        Later calls for offsets and changes apply only to the topic that this call has returned.
+        """
         ...
 
     async def read_first_offset(self, name: str) -> int | None:
@@ -142,6 +151,10 @@ class ConfluentAdmin:
             client_id=constants.FIELD_MANAGER,
             timeout_seconds=request_seconds,
         )
+        self._recall_partition = functools.lru_cache(PARTITIONS_LIMIT)(
+            functools.partial(Partition, self._admin.brokers)
+        )
+        self._described_ids: dict[str, str] = {}  # by the topic's name
         self._is_counted = False  # in the gauge of open clients
         self._context: ssl.SSLContext | None = None
         self._token_waits = TOKEN_WAITS
@@ -154,17 +167,20 @@ class ConfluentAdmin:
                 request_seconds=request_seconds,
             )
 
-    async def describe_topic(self, name: str) -> ObservedTopic | None:
+    async def describe_topic(self, name: str, bound_id: str | None = None) -> ObservedTopic | None:
         """See `KafkaAdmin`."""
+        partition = self._recall_partition(name, bound_id)
         description: Metadata | None = None
         with contextlib.suppress(_TopicUnknown):
             async with self._request("describe_topics", name):
-                description = await self._admin.describe_topic(name)
+                description = await self._admin.describe_topic(partition)
+        if description is None:
+            self._described_ids.pop(name, None)
         # Also check DescribeConfigs when the topic is missing. Without that ACL we could create a topic and not
         # recognize it afterwards.
         try:
             async with self._request("describe_configs", name):
-                config = await self._admin.describe_config(name)
+                config = await self._admin.describe_config(partition)
         except _TopicUnknown:
             return None
         if description is None:  # the topic was created between the two requests
@@ -175,6 +191,7 @@ class ConfluentAdmin:
                 "replaced. Use Apache Kafka, or a service that has topic ids (KIP-516).",
                 reason=Reason.KAFKA_UNSUPPORTED,
             )
+        self._described_ids[name] = description.topic_id
         return ObservedTopic(
             id=description.topic_id,
             partitions=len(description.partitions),
@@ -191,8 +208,11 @@ class ConfluentAdmin:
         """See `KafkaAdmin`."""
         return await self._read_offset(name, Boundary.HIGH_WATERMARK)
 
+    def _find_described(self, name: str) -> Partition:
+        return self._recall_partition(name, self._described_ids.get(name))
+
     async def _read_offset(self, name: str, boundary: Boundary) -> int | None:
-        partition = Partition(self._admin.brokers, name)
+        partition = self._find_described(name)
         with contextlib.suppress(KafkaRefused, KafkaUnavailable):
             async with self._request("find_leader", name):
                 await self._admin.refresh(partition, timeout_seconds=OFFSET_SECONDS)
@@ -228,12 +248,13 @@ class ConfluentAdmin:
     async def alter_topic(self, name: str, settings: Mapping[str, str]) -> None:
         """See `KafkaAdmin`."""
         async with self._request("alter_configs", name):
-            await self._admin.alter_topic(name, settings)
+            await self._admin.alter_topic(self._find_described(name), settings)
 
     async def delete_topic(self, name: str) -> None:
         """See `KafkaAdmin`."""
         async with self._request("delete_topics", name):
-            await self._admin.delete_topic(name)
+            await self._admin.delete_topic(self._find_described(name))
+        self._described_ids.pop(name, None)
 
     async def close(self) -> None:
         """Closes the client. Pending queries fail."""
@@ -313,6 +334,8 @@ class ConfluentAdmin:
                 return TokenUnavailable(str(error))
             case NoCredentials(), _:
                 return _build_secret_error(error)
+            case _, Doubted():  # The brokers answer, so the other stores of this cluster need no pause.
+                return KafkaUnavailable(str(error))
             case _:
                 return KafkaTimeout(f"no answer from {servers} within {self._request_seconds:g} s: {error}")
 

@@ -104,7 +104,7 @@ class Deletion:
         async with self._kafka.borrow(resource) as admin:
             if (reason := await self._check_other_users(resource, binding)) is not None:
                 return _build_kept_event(binding, reason)
-            observed = await admin.describe_topic(binding.name)
+            observed = await admin.describe_topic(binding.name, binding.id)
             if observed is None:
                 return await self._report_absence(resource, binding)
             if observed.id != binding.id:

@@ -151,7 +151,7 @@ class TopicStep:
             try:
                 resource = await self._recover_binding(resource)
                 async with self._kafka.borrow(resource) as admin:
-                    observed = await admin.describe_topic(resource.spec.topic.name)
+                    observed = await _describe_topic(admin, resource)
                     first_offset = await _read_first_offset(admin, resource, observed)
                     if resource.binding is not None and first_offset is not None:
                         binding, events = check_first_offset(resource, resource.binding, first_offset)
@@ -180,7 +180,7 @@ class TopicStep:
         try:
             resource = await self._recover_binding(resource)
             async with self._kafka.borrow(resource) as admin:
-                observed = await admin.describe_topic(resource.spec.topic.name)
+                observed = await _describe_topic(admin, resource)
                 first_offset = await _read_first_offset(admin, resource, observed)
                 if resource.binding is not None and first_offset is not None:
                     resource = replace(
@@ -306,6 +306,11 @@ class TopicStep:
             if owner is not None and (owner.refusal is None or owner.store_id == wanted_store_id):
                 return alterations
         return {name: value for name, value in alterations.items() if name == CLEANUP_POLICY}
+
+
+async def _describe_topic(admin: KafkaAdmin, resource: Resource) -> ObservedTopic | None:
+    name, binding = resource.spec.topic.name, resource.binding
+    return await admin.describe_topic(name, binding.id if binding is not None and binding.name == name else None)
 
 
 async def _require_first_offset(admin: KafkaAdmin, name: str) -> int:

@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from typing import Final
 
 from sharedlogkv.kafka.admin.client import Admin
-from sharedlogkv.kafka.admin.progress import is_rejection
 from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv.kafka.cluster.connection import BrokerConnection, OfferedVersions
+from sharedlogkv.kafka.cluster.handshake import is_rejection
 from sharedlogkv.network.steps import Attempt, Step, StepFailed
 from sharedlogkv_replica.kafka_check import remedies
 from sharedlogkv_replica.kafka_check.latency import format_ms

@@ -65,9 +65,7 @@ class Bench(ProxiedPartition):
         """Raise the epoch, as a candidate does before it appends its claim."""
         async with asyncio.timeout(DEADLINE_SECONDS):
             while True:
-                code, producer = await Coordinator(
-                    self.direct.partition.brokers, transactional_id(self.site)
-                ).raise_epoch()
+                code, producer = await Coordinator(self.direct.partition, transactional_id(self.site)).raise_epoch()
                 if code == 0:
                     return ProducerIdentity(producer.producer_id, producer.epoch)
 
@@ -83,7 +81,7 @@ def entry(value: str) -> Entry:
 @pytest_asyncio.fixture(name="bench")
 async def _bench(site: KafkaSite) -> AsyncIterator[Bench]:
     async with proxied(site) as partition:
-        coordinator = Coordinator(partition.link.partition.brokers, transactional_id(site))
+        coordinator = Coordinator(partition.link.partition, transactional_id(site))
         producer = FencedWriter(
             partition.delivery.append,
             lambda deadline: partition.delivery.raise_epoch(coordinator, deadline),

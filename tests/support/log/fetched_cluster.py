@@ -76,6 +76,7 @@ class FetchedCluster:
         self.brokers = [Broker() for _ in ADDRESSES]
         self.leader_id = self.epoch = self.beginning = self.end = self.pause_ms = self.topic_code = 0
         self.topic_id = "first"
+        self.connection_class = FetchedConnection
         self.stored, self.aborted, self.open_transactions, self.connections = [], [], {}, []
         self.changed = asyncio.Event()
 
@@ -111,9 +112,10 @@ class FetchedCluster:
     @asynccontextmanager
     async def read(self, start=0, *, after=None, apply_seconds=0.0, **options):
         """Read in the background. Check at the end that the reader has closed its connections."""
-        brokers, counters = Brokers(ADDRESSES, self._connect), LogCounters()
+        brokers, counters = Brokers(ADDRESSES, self.connect), LogCounters()
         options.setdefault("known_end", lambda: self.end)
-        reader = KafkaReader(Partition(brokers, TOPIC), start=start, counters=counters, **options)
+        partition = Partition(brokers, TOPIC, self.topic_id)
+        reader = KafkaReader(partition, start=start, counters=counters, **options)
         if after:
             reader.continue_after(after.reader)
         reading = Reading(reader, counters, start)
@@ -147,27 +149,30 @@ class FetchedCluster:
         self.changed.set()
         self.changed = asyncio.Event()
 
-    async def _connect(self, address, attempt):
-        broker = self.brokers[ADDRESSES.index(address)]
+    async def connect(self, address, attempt, *, broker_id=None):
+        broker_id = ADDRESSES.index(address) if broker_id is None else broker_id
+        broker = self.brokers[broker_id]
         for step, round_trips in ROUND_TRIPS.items():
             async with attempt.take(step):
                 is_silent = step is self.silent_step or (step is Step.TCP and broker.is_frozen)
                 await asyncio.sleep(3600 if is_silent else round_trips * self.round_trip_seconds)
                 if step is Step.TCP and broker.is_killed:
                     raise ConnectionRefusedError("refused")
-        self.connections.append(_Connection(self, address))
+        self.connections.append(self.connection_class(self, address, broker_id))
         return self.connections[-1]
 
 
-class _Connection(BrokerConnection):
-    def __init__(self, cluster, address):
+class FetchedConnection(BrokerConnection):
+    """A connection to `address` that has reached the broker `broker_id`."""
+
+    def __init__(self, cluster, address, broker_id):
         self._requests = asyncio.Queue()
         super().__init__(address, Wire(str(address), self._requests.put_nowait).channel)
         self.versions = {FETCH_KEY: (0, cluster.version), LIST_OFFSETS_KEY: (0, 2)}
         if cluster.version >= 9:
             self.versions[EPOCH_END_KEY] = (2, 4)
         self.has_fetched = self.is_forgotten = False
-        self._cluster, self._id = cluster, ADDRESSES.index(address)
+        self._cluster, self._id = cluster, broker_id
         self._broker = cluster.brokers[self._id]
         serving = asyncio.create_task(self._serve())
         self.channel.closed.add_done_callback(lambda _: serving.cancel())

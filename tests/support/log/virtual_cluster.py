@@ -9,11 +9,14 @@ from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv.kafka.cluster.brokers import Brokers
 from sharedlogkv.kafka.cluster.channel import Channel
 from sharedlogkv.kafka.cluster.connection import BrokerConnection
+from sharedlogkv.kafka.cluster.handshake import LoginRefused
 from sharedlogkv.kafka.cluster.metadata import Metadata, PartitionMetadata
+from sharedlogkv.kafka.cluster.partition import Partition
 from sharedlogkv.kafka.cluster.produce import Produced
 from sharedlogkv.network.steps import Step
 
 ADDRESSES = FIRST, SECOND, THIRD = tuple(Address(host, 9092) for host in ("first", "second", "third"))
+TOPIC_ID = "ours"
 ROUND_TRIPS = {Step.DNS: 0, Step.TCP: 1, Step.TLS: 1, Step.FIRST_REQUEST: 1, Step.LOGIN: 3}
 
 
@@ -57,6 +60,7 @@ class VirtualCluster:
         self.round_trip_seconds = round_trip_seconds
         self.session_seconds = self.bytes_per_second = math.inf
         self.delays = {}
+        self.topic_id = TOPIC_ID
         self.stale = set()
         self.has_rights = self.has_password = True
         self.coordinator_code = self.epoch = 0
@@ -64,6 +68,9 @@ class VirtualCluster:
 
     def build_brokers(self, *bootstrap):
         return Brokers(bootstrap or [SECOND], self.connect)
+
+    def build_partition(self, *bootstrap):
+        return Partition(self.build_brokers(*bootstrap), "topic", TOPIC_ID)
 
     def is_lost(self, address):
         return address == FIRST and now() >= self.lost_at
@@ -80,7 +87,7 @@ class VirtualCluster:
                     await asyncio.sleep(3600 if self.is_frozen else 0)
                     raise ConnectionRefusedError("refused")
                 if step is Step.LOGIN and not self.has_password:
-                    raise ConnectionError("wrong password")
+                    raise LoginRefused("wrong password")
         self.connections.append(VirtualConnection(self, address))
         return self.connections[-1]
 
@@ -120,7 +127,7 @@ class VirtualConnection(BrokerConnection):
         leader_id = self._find_leader_id()
         live = {number: address for number, address in enumerate(ADDRESSES) if number >= leader_id}
         code = 0 if self._has_rights else KafkaError.TOPIC_AUTHORIZATION_FAILED
-        return Metadata(live, {0: PartitionMetadata(leader_id, leader_epoch=leader_id)}, code)
+        return Metadata(live, {0: PartitionMetadata(leader_id, leader_epoch=leader_id)}, code, self._cluster.topic_id)
 
     async def find_coordinator(self, transactional_id):
         await self._make_round_trip()

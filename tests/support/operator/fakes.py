@@ -20,6 +20,7 @@ from sharedlogkv_operator.core.autoscaler.balancer import Move
 from sharedlogkv_operator.core.errors import (
     KafkaRefused,
     KafkaSettingsRefused,
+    KafkaUnavailable,
     KubeRefused,
     KubeUnavailable,
     ReplicaUnreachable,
@@ -500,10 +501,12 @@ class FakeKafka:
             self.logins.append(login)
         yield self
 
-    async def describe_topic(self, name: str) -> ObservedTopic | None:
+    async def describe_topic(self, name: str, bound_id: str | None = None) -> ObservedTopic | None:
         """See `KafkaAdmin`."""
         await asyncio.sleep(0)
         with self._call("describe_topic"):
+            if not self.shows_topics and bound_id is not None:
+                raise KafkaUnavailable(f"a broker lacks topic {name}, which is not confirmed yet")
             if not self.shows_topics or (topic := self.topics.get(name)) is None:
                 return None
             return replace(topic, config={key: value for key, value in topic.config.items() if key not in self.hidden})

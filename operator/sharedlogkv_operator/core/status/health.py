@@ -43,12 +43,7 @@ from sharedlogkv_operator.core.status.fullness import NEARLY_FULL, NEARLY_FULL_R
 from sharedlogkv_operator.core.status.leader_elected import judge_leader
 from sharedlogkv_operator.core.status.notices import list_notices
 from sharedlogkv_operator.core.status.previous import Previous
-from sharedlogkv_operator.core.status.topic_ready import (
-    NOT_OBSERVED,
-    describe_topic,
-    is_unconfirmed_loss,
-    judge_topic_ready,
-)
+from sharedlogkv_operator.core.status.topic_ready import NOT_OBSERVED, describe_topic, judge_topic_ready
 from sharedlogkv_operator.core.topic.last_copy import describe_last_copy
 from sharedlogkv_operator.core.topic.rescue import describe_rescue
 from sharedlogkv_operator.core.topic.topic_check import ROLLOUT_HELD
@@ -68,8 +63,6 @@ ETCD_UNSUPPORTED: Final = Finding(
 def derive_conditions(resource: PartialResource, outcome: Outcome, *, now: datetime) -> tuple[Condition, ...]:
     """Return the conditions after a pass, except for the scaling conditions."""
     previous = Previous(parse_conditions(resource.raw), resource.identity.generation, now)
-    if is_unconfirmed_loss(outcome.topic, previous):
-        outcome = replace(outcome, topic=Finding(Reason.KAFKA_UNAVAILABLE, "a broker does not show the topic"))
     topic = describe_topic(outcome)
     last_copy = _last_copy(resource, outcome, previous)
     ready = _add_next_step(resource, outcome, _ready(outcome, topic, previous), last_copy)

@@ -13,12 +13,8 @@ from sharedlogkv_operator.core.model.conditions import (
 from sharedlogkv_operator.core.model.outcome import Outcome
 from sharedlogkv_operator.core.model.replica_warnings import LOG_WARNINGS
 from sharedlogkv_operator.core.reasons import Reason
-from sharedlogkv_operator.core.status.previous import Previous
 from sharedlogkv_operator.core.topic.first_offset import describe_lost_beginning
 from sharedlogkv_operator.core.topic.last_copy import describe_damage
-
-LOSS_GRACE_SECONDS: Final = 5
-"""A missing topic counts as lost after this time. Brokers learn of a topic at different times."""
 
 NOT_OBSERVED: Final = frozenset(
     {Reason.PROGRESSING, Reason.KAFKA_UNAVAILABLE, Reason.KUBE_UNAVAILABLE, Reason.INTERNAL_ERROR}
@@ -42,15 +38,6 @@ def judge_topic_ready(topic: Finding) -> Condition:
     if topic.reason in TOPIC_USABLE:
         return topic.to_condition("TopicReady", TRUE)
     return topic.to_condition("TopicReady", UNKNOWN if topic.reason in TOPIC_NOT_OBSERVED else FALSE)
-
-
-def is_unconfirmed_loss(topic: Finding | None, previous: Previous) -> bool:
-    """Return True if the topic is missing, but not for long. `TopicReady` is Unknown meanwhile."""
-    if topic is None or topic.reason is not Reason.TOPIC_LOST:
-        return False
-    before = previous.valid("TopicReady")
-    was_lost = before is not None and before.reason == Reason.TOPIC_LOST.value
-    return not was_lost and previous.seconds_in("TopicReady", UNKNOWN) < LOSS_GRACE_SECONDS
 
 
 def _add_replica_reports(outcome: Outcome) -> Finding:

@@ -4,10 +4,17 @@ import logging
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 
+from confluent_kafka import KafkaError
+
 from sharedlogkv.kafka.cluster.address import Address
-from sharedlogkv.kafka.cluster.brokers import Brokers
 from sharedlogkv.kafka.cluster.connection import BrokerConnection
-from sharedlogkv.kafka.cluster.partition import SLOW_ANSWER_SECONDS, SLOW_CONNECT_SECONDS, unless_replaced
+from sharedlogkv.kafka.cluster.partition import (
+    SLOW_ANSWER_SECONDS,
+    SLOW_CONNECT_SECONDS,
+    Partition,
+    TopicError,
+    unless_replaced,
+)
 from sharedlogkv.kafka.cluster.retry_pause import RetryPause
 from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.errors import LogRefused
@@ -21,11 +28,13 @@ logger = logging.getLogger(__name__)
 class Coordinator:
     """The coordinator of one transactional id.
 
-    Its methods raise `ConnectionError` if no broker has answered, and `LogRefused` if a broker is unsuitable.
+    Its methods raise `ConnectionError` if no broker has answered, and `LogRefused` if a broker is unsuitable. Each
+    connection must show the log's topic first, so they also raise the errors of `Partition.check`.
     """
 
-    def __init__(self, brokers: Brokers, transactional_id: str) -> None:
-        self._brokers = brokers
+    def __init__(self, partition: Partition, transactional_id: str) -> None:
+        self._partition = partition
+        self._brokers = partition.brokers
         self.transactional_id = transactional_id
         self._address: Address | None = None  # has answered last time
         self._awaited: Address | None = None  # by the last `raise_epoch`; None during its search for the coordinator
@@ -51,10 +60,9 @@ class Coordinator:
         self._awaited = address
         async with self._use(address) as connection:
             code, producer_id, epoch = await connection.init_producer_id(self.transactional_id)
-        _retire_if_refused(connection, code)
+        _distrust_if_refused(connection, code)
         if code != 0:
             self._address = None
-            self._brokers.prefer_another()
         return code, ProducerIdentity(producer_id, epoch)
 
     async def renew(self) -> None:
@@ -67,7 +75,7 @@ class Coordinator:
             code, _ = await self.raise_epoch()
             if code != 0:
                 raise ConnectionError(f"the coordinator answers {name_of_error(code)}")
-        except (ConnectionError, LogRefused) as error:
+        except (ConnectionError, LogRefused, TopicError) as error:
             logger.warning("no replica can claim the log at the moment", extra={"detail": repr(error)})
 
     @asynccontextmanager
@@ -79,26 +87,28 @@ class Coordinator:
             async with unless_replaced(address, self._wait_for_other, after_seconds=slow_seconds):
                 connection = await link.connection()
                 _check_versions(connection)
+                await self._partition.check(connection)
                 yield connection
         except BaseException:
             self._address = None
             raise
         self._address = address
 
-    async def _find(self, *, avoid: Address | None = None) -> tuple[int, Address]:
+    async def _find(self, *, silent: Address | None = None) -> tuple[int, Address]:
         async def find(connection: BrokerConnection) -> tuple[int, Address]:
             _check_versions(connection)
+            await self._partition.check(connection)
             code, address = await connection.find_coordinator(self.transactional_id)
-            _retire_if_refused(connection, code)
+            _distrust_if_refused(connection, code)
             return code, address
 
-        return await self._brokers.ask(find, avoid=avoid)
+        return await self._partition.ask(find, silent=silent)
 
     async def _wait_for_other(self, former: Address) -> None:
         pause = RetryPause()
         while True:
-            with suppress(ConnectionError, LogRefused):
-                code, address = await self._find(avoid=former)
+            with suppress(ConnectionError, LogRefused, TopicError):
+                code, address = await self._find(silent=former)
                 if code == 0 and address != former:
                     return
             await pause.wait()
@@ -109,6 +119,6 @@ def _check_versions(connection: BrokerConnection) -> None:
         raise LogRefused(f"the broker {connection} {missing}")
 
 
-def _retire_if_refused(connection: BrokerConnection, code: int) -> None:
-    if kind_of_error(code) is ErrorKind.REFUSED:
-        connection.retire()  # a new connection may have new credentials
+def _distrust_if_refused(connection: BrokerConnection, code: int) -> None:
+    if kind_of_error(code) is ErrorKind.REFUSED or code == KafkaError.NOT_COORDINATOR:
+        connection.distrust()

@@ -73,6 +73,7 @@ class BatchDelivery:
         partition_leader: connection to the partition's leader. `close` closes it.
         counters: counters to update.
         throttle: the pause that the connections of `partition_leader` report.
+        on_replaced: gets the id of a topic that has replaced the log, and may raise `LogUnavailable`.
     """
 
     def __init__(
@@ -81,7 +82,9 @@ class BatchDelivery:
         *,
         counters: LogCounters,
         throttle: Throttle | None = None,
+        on_replaced: Callable[[str], None] = lambda _: None,
     ) -> None:
+        self._on_replaced = on_replaced
         self._throttle = throttle or Throttle()
         self._partition_leader = partition_leader
         self._retry_pause = RetryPause()
@@ -209,19 +212,19 @@ class BatchDelivery:
                         code, answer = await attempt()
                         if code == 0:
                             return answer
-                        if kind_of_error(code) is ErrorKind.REFUSED:
-                            self._partition_leader.drop()  # a new connection may have new credentials
+                        if kind_of_error(code) is ErrorKind.REFUSED or code in LEADER_MOVED:
+                            self._partition_leader.distrust()
                         if refusal := final_error(code):
                             raise refusal
                         last_error = ConnectionError(f"the broker answers {explain_error(code)}")
-                        if code in LEADER_MOVED:
-                            self._partition_leader.drop()
                     except (ConnectionError, TopicError) as error:
                         if isinstance(error, TopicError) and not error.is_missing:
                             raise LogRefused(str(error)) from error
+                        if isinstance(error, TopicError) and error.other_id:
+                            self._on_replaced(error.other_id)
                         last_error = error
                         if coordinator is None:
-                            self._partition_leader.drop()
+                            self._partition_leader.forget()
                     await self.pause()
         except TimeoutError:
             raise self._note_outage(self._explain_timeout(last_error, coordinator)) from last_error

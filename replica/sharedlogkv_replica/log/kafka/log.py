@@ -137,11 +137,8 @@ class KafkaLog(SharedLog):
         declared_config: Mapping[str, str] | None = None,
         writes: bool = True,
     ) -> None:
-        super().__init__(
-            f"the topic {location.topic}",
-            expected_id=None if expected_id is None else format_topic_id(expected_id),
-            query_timeout_seconds=None,
-        )
+        expected_id = None if expected_id is None else format_topic_id(expected_id)
+        super().__init__(f"the topic {location.topic}", expected_id=expected_id, query_timeout_seconds=None)
         self._location = location
         self._topic = location.topic
         self._security = security
@@ -161,7 +158,7 @@ class KafkaLog(SharedLog):
             timeout_seconds=query_timeout_seconds,
         )
         self._partition = self._queries.partition
-        self._brokers = self._partition.brokers
+        self._partition.topic_id = expected_id
         self._reader: KafkaReader | None = None
         self._readers: weakref.WeakSet[KafkaReader] = weakref.WeakSet()  # with those of scans
         self._deliveries: list[BatchDelivery] = []  # one for each writer
@@ -201,7 +198,9 @@ class KafkaLog(SharedLog):
         requests = (*versions.WRITER_REQUESTS, *(versions.CLAIM_REQUESTS if uses_claim else ()))
         check_broker = functools.partial(self._check_broker, requests)
         leader = PartitionLeader(self._partition, check_broker=check_broker, on_answer=self._note_answer)
-        delivery = BatchDelivery(leader, counters=self.counters, throttle=self.throttle)
+        delivery = BatchDelivery(
+            leader, counters=self.counters, throttle=self.throttle, on_replaced=self._continuity.check_writable
+        )
         self._deliveries.append(delivery)
         return delivery
 
@@ -222,6 +221,13 @@ class KafkaLog(SharedLog):
                 "a broker may show records before enough brokers have them, as Kafka before 3.7 does",
                 extra={"broker": str(connection), "detail": versions.EARLY_READS},
             )
+
+    async def open(self) -> LogDescription:
+        """See `SharedLog.open`. The next reader takes the log as it is now, whatever earlier readers have seen."""
+        description = await super().open()
+        self._partition.topic_id = description.log_id
+        self._reader, self._last_end = None, START
+        return description
 
     async def _describe(self) -> LogDescription:
         topic, config = await self._queries.describe_with_config()
@@ -345,7 +351,7 @@ class KafkaLog(SharedLog):
     def fenced_writer(self, *, checks_topic: bool = True) -> FencedWriter:
         """See `SharedLog.fenced_writer`. Without `checks_topic`, it claims a topic with any id and any settings."""
         delivery = self._new_delivery(uses_claim=True)
-        coordinator = Coordinator(self._brokers, f"sharedlogkv-{self._topic}")
+        coordinator = Coordinator(self._partition, f"sharedlogkv-{self._topic}")
         preconnector = Preconnector([delivery.preconnect, coordinator.preconnect])
         self._claim_preconnectors.append(preconnector)
 

@@ -10,7 +10,7 @@ from typing import Final
 from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv.kafka.cluster.connection import BrokerConnection
 from sharedlogkv.kafka.cluster.link import Link
-from sharedlogkv.kafka.cluster.partition import SLOW_ANSWER_SECONDS, SLOW_CONNECT_SECONDS, Partition
+from sharedlogkv.kafka.cluster.partition import SLOW_ANSWER_SECONDS, Partition
 from sharedlogkv.kafka.cluster.produce import Produced
 from sharedlogkv_replica.log.kafka.leader_watch import LeaderWatch
 
@@ -60,9 +60,7 @@ class PartitionLeader:
             LogRefused: the broker is unsuitable.
         """
         link = self._link_to((self.partition.leader or await self.partition.find_leader()).address)
-        if (connection := link.take_open()) is None:
-            async with self.partition.while_led_by(link.address, after_seconds=SLOW_CONNECT_SECONDS):
-                connection = await link.connection()
+        connection = self.partition.take_open(link) or await self.partition.connect(link)
         if connection is not self._checked:
             self._check_broker(connection)
             self._checked = connection
@@ -76,8 +74,7 @@ class PartitionLeader:
             if was_open:
                 await connection.read_versions()
         except ConnectionError:
-            if self._link is not None:  # `drop` could end a batch that is in flight on a newer connection.
-                self.partition.forget_leader(self._link.address)
+            self.forget()  # `drop` could end a batch that is in flight on a newer connection.
             raise
 
     async def produce(self, connection: BrokerConnection, batch: bytes) -> Produced:
@@ -92,10 +89,21 @@ class PartitionLeader:
         self._on_answer(produced)
         return produced
 
-    def drop(self) -> None:
-        """Close the connection to the leader. The next `connection()` finds the leader again."""
+    def forget(self) -> None:
+        """Make the next `connection()` find the leader again."""
         if self._link is not None:
             self.partition.forget_leader(self._link.address)
+
+    def distrust(self) -> None:
+        """Note that the broker denies its role or our rights. See `BrokerConnection.distrust`."""
+        self.forget()
+        if self._checked is not None:
+            self._checked.distrust()
+
+    def drop(self) -> None:
+        """Close the connection at once, and `forget` the leader."""
+        self.forget()
+        if self._link is not None:
             self._link.drop()
 
     def close(self) -> None:

@@ -7,8 +7,7 @@ A connection that works stays: Kafka may not know the new password yet, and read
 import asyncio
 import os
 import ssl
-import time
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property
@@ -21,7 +20,6 @@ from sharedlogkv.kafka.access_token import parse_issued_token
 from sharedlogkv.kafka.ambient import AmbientCredentials
 from sharedlogkv.kafka.cluster.credentials import Credentials
 from sharedlogkv.kafka.errors import NoIdentity
-from sharedlogkv.kafka.librdkafka import build_properties
 from sharedlogkv.kafka.login import (
     DEFAULT_CLIENT_ID,
     OAUTHBEARER,
@@ -265,14 +263,6 @@ class KafkaSecurity:
             return None
         files = self.ca_file, self.certificate_file, self.key_file
         return load_context(tls, *(None if file is None else str(file) for file in files))
-
-    def client_properties(self, login: Login) -> Mapping[str, object]:
-        """Return the configuration properties for a client of librdkafka. `tokens` must have got a token before.
-
-        The replica does not call it: `admin.changes` configures its own short-lived clients. The stated end of a token
-        is a second away, so librdkafka asks each second.
-        """
-        return build_properties(login, lambda: (self.tokens.peek(), time.time() + 1))
 
     async def read_credentials(self) -> Credentials:
         """Return the credentials for a new connection, from the current contents of the files.

@@ -77,10 +77,12 @@ class TopicQueries:
     async def describe_config(self) -> Mapping[str, str | None]:
         """Return the topic's configuration."""
         with self._translate_errors("DescribeConfigs"):
-            return await self.admin.describe_config(self._topic)
+            return await self.admin.describe_config(self.partition)
 
     async def describe_with_config(self) -> tuple[Metadata, Mapping[str, str | None]]:
         """Return the results of `describe` and `describe_config` after one round trip. An error of the first wins."""
+        if self.partition.loss is not None:  # If the topic is back, only its own brokers may tell the settings.
+            await self.describe()
         config = asyncio.create_task(self.describe_config())
         config.add_done_callback(lambda _: config.cancelled() or config.exception())  # asyncio would log a second error
         try:
@@ -103,7 +105,7 @@ class TopicQueries:
 
     async def has_records(self, number: int) -> bool:
         """Return whether another partition of the topic has records."""
-        partition = Partition(self.admin.brokers, self._topic, number)
+        partition = Partition(self.admin.brokers, self._topic, self.partition.topic_id, number=number)
         end = await self._find_offset(partition, Boundary.HIGH_WATERMARK)
         return end > 0 and end > await self._find_offset(partition, Boundary.BEGINNING)
 

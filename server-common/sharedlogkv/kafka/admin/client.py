@@ -11,7 +11,7 @@ from confluent_kafka.admin import AclOperation, AlterConfigOpType, ConfigEntry, 
 
 from sharedlogkv.kafka.admin.changes import Change, ChangeSender, choose_timeouts
 from sharedlogkv.kafka.admin.errors import ConnectionRejected, NoAnswer, NoCredentials, RequestFailed
-from sharedlogkv.kafka.admin.progress import ConnectionProgress, is_rejection
+from sharedlogkv.kafka.admin.progress import ConnectionProgress
 from sharedlogkv.kafka.admin.queries import Boundary, read_config, read_offset
 from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv.kafka.cluster.brokers import Brokers
@@ -20,7 +20,7 @@ from sharedlogkv.kafka.cluster.credentials import Credentials
 from sharedlogkv.kafka.cluster.handshake import connect
 from sharedlogkv.kafka.cluster.link import Link
 from sharedlogkv.kafka.cluster.metadata import Metadata
-from sharedlogkv.kafka.cluster.partition import SLOW_ANSWER_SECONDS, SLOW_CONNECT_SECONDS, Leader, Partition, TopicError
+from sharedlogkv.kafka.cluster.partition import SLOW_ANSWER_SECONDS, Leader, Partition, TopicError
 from sharedlogkv.kafka.cluster.retry_pause import FAILOVER_PAUSE_SECONDS
 from sharedlogkv.network.steps import STEP_SECONDS, Step, StepFailed
 
@@ -28,7 +28,6 @@ T = TypeVar("T")
 
 FIRST_PAUSE_SECONDS: Final = 0.02
 LONGEST_PAUSE_SECONDS: Final = 0.2
-REJECTION_PAUSE_SECONDS: Final = 1.0
 """Pauses before a query is repeated. A rejection may pass too: brokers learn of a new password one after the other."""
 
 
@@ -66,22 +65,30 @@ class Admin:
 
     async def list_brokers(self) -> Mapping[int, Address]:
         """Return the live brokers by id."""
-        return (await self._repeat(lambda: self.brokers.describe(None))).brokers
+        return (await self._repeat(self.brokers.describe)).brokers
 
-    async def describe_topic(self, topic: str) -> Metadata:
-        """Return a topic with our rights on it."""
-        metadata = await self._repeat(lambda: self.brokers.describe(topic, with_operations=True))
-        if metadata.error_code != 0:
-            raise RequestFailed(metadata.error_code)
-        return metadata
+    async def describe_topic(self, partition: Partition) -> Metadata:
+        """Return the partition's topic with our rights on it."""
+        return await self._repeat(lambda: partition.describe(with_operations=True))
 
     async def refresh(self, partition: Partition, *, timeout_seconds: float | None = None) -> Metadata:
         """Return the partition's topic. All users of `partition` learn of a new leader."""
         return await self._repeat(partition.describe, timeout_seconds=timeout_seconds)
 
-    async def describe_config(self, topic: str) -> Mapping[str, str | None]:
-        """Return a topic's settings."""
-        request = functools.partial(read_config, kind=ResourceType.TOPIC, name=topic)
+    async def describe_config(self, partition: Partition) -> Mapping[str, str | None]:
+        """Return the settings of the partition's topic; after its loss, those of any topic with its name."""
+
+        async def request(connection: BrokerConnection) -> Mapping[str, str | None]:
+            if must_exist := partition.topic_id is not None and partition.loss is None:
+                await partition.check(connection)
+            try:
+                return await read_config(connection, ResourceType.TOPIC, partition.topic)
+            except RequestFailed as error:
+                if not (error.is_missing and must_exist):
+                    raise
+                connection.distrust()
+                raise ConnectionError(f"{connection} answers {error}") from error
+
         return await self._repeat(lambda: self.brokers.ask(request))
 
     async def describe_broker_config(self, brokers: Mapping[int, Address]) -> Mapping[str, str | None]:
@@ -114,25 +121,33 @@ class Admin:
                 raise
             if offset < 0 or partition.leader not in (leader, None):
                 raise ConnectionError(f"the leader of {partition.topic} has changed, and tells no offset yet")
+            if boundary is Boundary.BEGINNING:
+                partition.check_beginning(offset)
+            elif boundary is Boundary.HIGH_WATERMARK:
+                partition.check_end(offset)
             return offset
 
         return await self._repeat(attempt, timeout_seconds=timeout_seconds, led_by=partition)
 
     async def create_topic(self, topic: str, replication_factor: int, config: Mapping[str, str]) -> None:
         """Create a topic with one partition."""
+        partition = Partition(self.brokers, topic)
         wanted = NewTopic(topic, 1, replication_factor, config=dict(config))
-        await self._change(lambda client, seconds: client.create_topics([wanted], request_timeout=seconds))
+        await self._change(partition, lambda client, seconds: client.create_topics([wanted], request_timeout=seconds))
 
-    async def alter_topic(self, topic: str, config: Mapping[str, str]) -> None:
+    async def alter_topic(self, partition: Partition, config: Mapping[str, str]) -> None:
         """Change these settings, and keep the others."""
         entries = [ConfigEntry(*entry, incremental_operation=AlterConfigOpType.SET) for entry in config.items()]
-        wanted = ConfigResource(ResourceType.TOPIC, topic, incremental_configs=entries)
-        await self._change(lambda client, seconds: client.incremental_alter_configs([wanted], request_timeout=seconds))
+        wanted = ConfigResource(ResourceType.TOPIC, partition.topic, incremental_configs=entries)
+        await self._change(
+            partition, lambda client, seconds: client.incremental_alter_configs([wanted], request_timeout=seconds)
+        )
 
-    async def delete_topic(self, topic: str) -> None:
-        """Delete a topic. A missing topic is no error."""
+    async def delete_topic(self, partition: Partition) -> None:
+        """Delete the partition's topic. A missing topic is no error, and a topic with another id stays."""
+        names = [partition.topic]
         try:
-            await self._change(lambda client, seconds: client.delete_topics([topic], request_timeout=seconds))
+            await self._change(partition, lambda client, seconds: client.delete_topics(names, request_timeout=seconds))
         except RequestFailed as error:
             if not error.is_missing:
                 raise
@@ -146,24 +161,25 @@ class Admin:
     async def _ask_leader(self, partition: Partition, leader: Leader, boundary: Boundary) -> int:
         """Return the offset, or -1 if the leader does not know it yet. Raise `ConnectionError` if it may not lead."""
         link = self.brokers.shared_link(leader.address)
-        slow_seconds = SLOW_ANSWER_SECONDS if link.alive else SLOW_CONNECT_SECONDS
+        connection = partition.take_open(link) or await partition.connect(link)
         try:
-            async with partition.while_led_by(leader.address, after_seconds=slow_seconds):
-                connection = await link.connection()
+            async with partition.while_led_by(leader.address, after_seconds=SLOW_ANSWER_SECONDS):
                 return await read_offset(connection, partition.topic, partition.number, boundary, epoch=leader.epoch)
         except RequestFailed as error:
             if error.is_denied:
                 raise
             if error.code == KafkaError.OFFSET_NOT_AVAILABLE:
                 return -1
+            partition.note_error(connection, error.code)
             raise ConnectionError(f"{leader.address} answers {error}") from error
 
-    async def _change(self, change: Change) -> None:
-        """Send a change, once our own connection has found a live broker and has proved the login."""
+    async def _change(self, partition: Partition, change: Change) -> None:
+        """Send a change, once our own connection has proved the login, the cluster and the topic."""
 
         async def probe(connection: BrokerConnection) -> Link:
             link = self.brokers.shared_link(connection.address)
-            await connection.read_versions()
+            await partition.describe_on(connection)
+            partition.check_exists()
             return link
 
         link = await self._repeat(lambda: self.brokers.ask(probe))
@@ -196,7 +212,7 @@ class Admin:
                     except ConnectionError as error:
                         _raise_if_lasting(error)
                         failure = error
-                    await asyncio.sleep(REJECTION_PAUSE_SECONDS if is_rejection(failure) else pause_seconds)
+                    await asyncio.sleep(pause_seconds)
                     pause_seconds = min(2 * pause_seconds, longest_seconds)
                 raise NoAnswer("the client was closed")
         if rejection := self.progress.find_rejection(since=began):

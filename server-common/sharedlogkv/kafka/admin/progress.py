@@ -12,25 +12,14 @@ from typing import Final
 
 from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv.kafka.cluster.connection import BrokerConnection
-from sharedlogkv.kafka.cluster.handshake import LoginRefused
+from sharedlogkv.kafka.cluster.handshake import is_rejection
 from sharedlogkv.kafka.cluster.link import Connect
-from sharedlogkv.kafka.librdkafka import LOGIN_FAILURE
 from sharedlogkv.network.steps import Attempt, Step, StepFailed
 
 EXTENSION_SECONDS: Final = 20.0
 """Two queries in a row must end before a replica counts as hung. A slower connection serves the next query."""
 
 _SLOW_STEPS: Final = (Step.DNS, Step.LOGIN)
-
-
-def is_rejection(error: BaseException | None) -> bool:
-    """Return whether a login or a certificate was rejected. A broker that stops during a handshake rejects nothing.
-
-    With TLS 1.3, the alert about our certificate arrives after the handshake. OpenSSL's text tells it in any step.
-    """
-    if not isinstance(error, StepFailed) or error.step is Step.CREDENTIALS:
-        return False
-    return isinstance(error.__cause__, LoginRefused) or bool(LOGIN_FAILURE.search(str(error)))
 
 
 class ConnectionProgress:

@@ -60,6 +60,6 @@ async def read_config(connection: BrokerConnection, kind: ResourceType, name: st
 
 def _check(connection: BrokerConnection, code: int, detail: str | None = None) -> None:
     if code == KafkaError.TOPIC_AUTHORIZATION_FAILED:
-        connection.retire()  # a new connection may have new credentials
+        connection.distrust()
     if code != 0:
         raise RequestFailed(code, detail)

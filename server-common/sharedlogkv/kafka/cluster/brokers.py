@@ -1,7 +1,7 @@
 """The brokers of a cluster, and all links of one client to them.
 
 A lost node or a frozen broker refuses nothing. So a request that any broker can answer also goes to the next broker if
-the first is slow. The first answer wins, and its broker is asked first from then on.
+the first is slow. The first answer wins. Brokers with a responsive connection are asked before the others.
 
 The bootstrap addresses always stay among the brokers to ask. So all brokers may disappear for any time, and may return
 at any address that the bootstrap addresses lead to.
@@ -10,16 +10,15 @@ at any address that the bootstrap addresses lead to.
 import asyncio
 import collections
 import weakref
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Final, TypeVar
 
-from confluent_kafka import KafkaError
-
 from sharedlogkv.kafka.cluster.address import Address
+from sharedlogkv.kafka.cluster.backoff import Backoff
 from sharedlogkv.kafka.cluster.connection import BrokerConnection
+from sharedlogkv.kafka.cluster.doubt import Doubt
 from sharedlogkv.kafka.cluster.link import Connect, Link
 from sharedlogkv.kafka.cluster.metadata import Metadata
-from sharedlogkv.network.steps import Step, StepFailed
 
 T = TypeVar("T")
 
@@ -30,11 +29,8 @@ LONGEST_HEAD_START_SECONDS: Final = 1.0
 FAILURES_LIMIT: Final = 3
 """A request fails once this many brokers have failed. So a wrong password is not tried on a whole cluster at once."""
 
-COSTLY_RETRY_SECONDS: Final = 1.0
-"""Pause before one request repeats a failed look-up, TLS handshake or login, while it waits for a silent broker."""
-
-SUSPICION_SECONDS: Final = 10.0
-"""A broker that has failed or was slow counts as healthy again if the cluster lists it after this time."""
+WITNESSES: Final = 3
+"""The number of brokers to which `connect_witnesses` keeps a connection."""
 
 CLOSE_SECONDS: Final = 1.0
 """Releasing a socket waits for no broker, so only a bug reaches this limit."""
@@ -46,13 +42,18 @@ class Brokers:
     Args:
         bootstrap: configured addresses of one or more brokers.
         connect: opens a connection. Tests inject faults here.
+
+    Attributes:
+        backoff: the pauses of the addresses.
     """
 
     def __init__(self, bootstrap: Sequence[Address], connect: Connect) -> None:
         self._bootstrap = tuple(bootstrap)
         self._connect = connect
         self._addresses = list(dict.fromkeys(bootstrap))  # the most promising first
-        self._failed_at: dict[Address, float] = {}  # by the event loop's clock
+        self._believed = Metadata({}, {})
+        self._other_cluster = Doubt()
+        self.backoff = Backoff()
         self._shared_links: dict[Address, Link] = {}
         self._links: weakref.WeakSet[Link] = weakref.WeakSet()
         self._is_closed = False
@@ -71,47 +72,80 @@ class Brokers:
 
     def create_link(self, address: Address) -> Link:
         """Return a new link for batches or fetches, which would hold up other requests. The caller closes it."""
-        link = Link(address, self._connect)
+        link = Link(address, self._connect, self.backoff)
         self._links.add(link)
         if self._is_closed:
             link.close()
         return link
 
-    async def describe(
-        self, topic: str | None, *, with_operations: bool = False, avoid: Address | None = None
-    ) -> Metadata:
-        """Return the brokers and a topic. See `ask`."""
+    async def describe(self) -> Metadata:
+        """Return the brokers. See `ask`."""
 
         async def describe(connection: BrokerConnection) -> Metadata:
-            metadata = await connection.describe(topic, with_operations=with_operations)
-            if metadata.error_code == KafkaError.TOPIC_AUTHORIZATION_FAILED:
-                connection.retire()  # a new connection may have new credentials
+            metadata = await connection.describe(None)
+            self.check_cluster(connection, metadata)
+            self.believe(metadata)
             return metadata
 
-        metadata = await self.ask(describe, avoid=avoid)
-        self._note_brokers(metadata.brokers.values())
-        return metadata
+        return await self.ask(describe)
 
-    async def ask(self, request: Callable[[BrokerConnection], Awaitable[T]], *, avoid: Address | None = None) -> T:
+    def check_cluster(self, connection: BrokerConnection, metadata: Metadata) -> None:
+        """Raise `Doubted` for an answer of another cluster, until such answers have lasted.
+
+        Some services have no steady cluster id. So another cluster must also have other brokers.
+        """
+        known = self._believed
+        if known.brokers and metadata.cluster_id != known.cluster_id and metadata.brokers != known.brokers:
+            connection.distrust()
+            self._other_cluster.check(f"{connection} answers for another cluster, {metadata.cluster_id}")
+
+    def believe(self, metadata: Metadata) -> None:
+        """Add the brokers that the answer lists. Forget the others, except the bootstrap addresses."""
+        self._believed = metadata
+        self._other_cluster.reset()
+        known = dict.fromkeys([*metadata.brokers.values(), *self._bootstrap])
+        self._addresses = [address for address in dict.fromkeys([*self._addresses, *known]) if address in known]
+        for address in self._shared_links.keys() - known.keys():
+            if not self._shared_links[address].alive:
+                del self._shared_links[address]
+
+    def renew_logins(self) -> None:
+        """Replace the shared connections after a refusal. Each of them would repeat it with its old credentials."""
+        for link in self._shared_links.values():
+            if connection := link.take_open():
+                connection.distrust()
+
+    def connect_witnesses(self) -> None:
+        """Connect to several brokers in the background, so that `ask` can take turns without a wait."""
+        links = [self.shared_link(each) for each in self._addresses if each in self._believed.brokers.values()]
+        for link in sorted(links, key=lambda each: not each.is_active)[:WITNESSES]:
+            if not link.is_active:
+                link.preconnect()
+                self._demote(link.address)  # If it fails, the next call tries another broker.
+
+    async def ask(
+        self, request: Callable[[BrokerConnection], Awaitable[T]], *, turn: int = 0, silent: Address | None = None
+    ) -> T:
         """Return the first answer of any broker. The request must do no harm if it runs twice, or is cancelled.
 
-        The caller limits the time. The broker at `avoid` is asked after the other healthy ones.
+        The caller limits the time. `turn` selects the first of the responsive brokers. The same number selects the same
+        broker, so a caller that has seen its own change does not see the former state again. The broker at `silent`
+        owes an answer on another connection, and gets no turn.
 
         Raises:
             ConnectionError: the error of the first broker, if all that were asked have failed.
         """
 
         async def run(link: Link) -> T:
-            if error := errors.get(link):
-                was_costly = isinstance(error, StepFailed) and error.step is not Step.TCP
-                await asyncio.sleep(COSTLY_RETRY_SECONDS if was_costly else SHORTEST_HEAD_START_SECONDS)
+            if link in errors:
+                await asyncio.sleep(SHORTEST_HEAD_START_SECONDS)
             return await request(await link.connection())
 
-        loop = asyncio.get_running_loop()
-        waiting = collections.deque(sorted(self._addresses, key=lambda each: (each in self._failed_at, each == avoid)))
+        waiting = collections.deque(each for each in self._addresses if each != silent and self._is_responsive(each))
+        waiting.rotate(-turn)
+        waiting += [address for address in self._addresses if address not in waiting]
         failures_limit = min(FAILURES_LIMIT, len(waiting))
         running: dict[asyncio.Task[T], Link] = {}
-        slow_at: dict[Link, float] = {}
         errors: dict[Link, ConnectionError] = {}
         try:
             # A broker that has not failed yet may still answer, so it is awaited beyond the limit.
@@ -120,32 +154,23 @@ class Brokers:
                 if waiting:
                     link = self.shared_link(waiting.popleft())
                     running[asyncio.create_task(run(link))] = link
-                    slow_at[link] = loop.time() + (_scale_head_start(link) if link.alive else 0.0)
                     seconds = self._choose_head_start(link, waiting[0]) if waiting else None
                 done, _ = await asyncio.wait(running, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
                 for task in [task for task in running if task in done]:
-                    link = running.pop(task)
                     try:
-                        answer = task.result()
+                        return task.result()
                     except ConnectionError as error:
+                        link = running.pop(task)
                         errors[link] = error
                         self._demote(link.address)
                         waiting.append(link.address)  # It may return while another broker is silent.
-                    else:
-                        self._promote(link.address)
-                        return answer
         finally:
             for task, link in running.items():
-                if loop.time() + 0.001 >= slow_at[link]:  # uvloop's timers count milliseconds
+                if not self._is_responsive(link.address):
                     self._demote(link.address)
                 task.add_done_callback(_ignore_result)
                 task.cancel()
         raise next(iter(errors.values()))
-
-    def prefer_another(self) -> None:
-        """Ask another broker first. A broker that has lost its controller answers with old metadata."""
-        self._failed_at = {each: at for each, at in self._failed_at.items() if not self.shared_link(each).alive}
-        self._addresses.insert(FAILURES_LIMIT - 1, self._addresses.pop(0))  # Only a few get a connection.
 
     async def close(self) -> None:
         """Close all links, and wait until the sockets are released. Requests raise `ConnectionError` from now on."""
@@ -154,32 +179,16 @@ class Brokers:
             await asyncio.wait(releases, timeout=CLOSE_SECONDS)
 
     def _choose_head_start(self, asked: Link, next_address: Address) -> float:
-        for link in (asked, self._shared_links.get(next_address)):
-            if link is not None and link.alive:
-                return _scale_head_start(link)
-        return LONGEST_HEAD_START_SECONDS
+        links = [link for link in (asked, self._shared_links.get(next_address)) if link is not None and link.alive]
+        return min(map(_scale_head_start, links), default=LONGEST_HEAD_START_SECONDS)
 
-    def _promote(self, address: Address) -> None:
-        """Ask this broker first."""
-        self._addresses.sort(key=lambda each: each != address)
-        self._failed_at.pop(address, None)
+    def _is_responsive(self, address: Address) -> bool:
+        link = self._shared_links.get(address)
+        return link is not None and link.is_responsive(_scale_head_start(link))
 
     def _demote(self, address: Address) -> None:
         """Ask this broker last."""
         self._addresses.sort(key=lambda each: each == address)
-        self._failed_at[address] = asyncio.get_running_loop().time()
-
-    def _note_brokers(self, live: Collection[Address]) -> None:
-        """Add the brokers that the cluster lists. Forget the others, except the bootstrap addresses."""
-        known = dict.fromkeys([*live, *self._bootstrap])
-        self._addresses = [address for address in dict.fromkeys([*self._addresses, *known]) if address in known]
-        forgiven_before = asyncio.get_running_loop().time() - SUSPICION_SECONDS
-        for address, failed_at in list(self._failed_at.items()):
-            if address not in known or (address in live and failed_at < forgiven_before):
-                del self._failed_at[address]
-        for address in self._shared_links.keys() - known.keys():
-            if not self._shared_links[address].alive:
-                del self._shared_links[address]
 
 
 def _scale_head_start(link: Link) -> float:

@@ -41,6 +41,8 @@ class Channel(asyncio.Protocol):
     Attributes:
         latency: the time that answers take.
         heard_at: the arrival of the last byte.
+        answer_began: the arrival of the first byte of the last answer.
+        fault: the reason why the connection was lost; empty if it is open, or was closed on purpose.
         paused_until: the end of the pause that a quota demands. Until then, silence is no fault (KIP-219).
         is_open: False after a fault, and after `abort`.
         closed: ends when the socket is released.
@@ -54,10 +56,11 @@ class Channel(asyncio.Protocol):
         self._requests: collections.deque[_Request] = collections.deque()
         self._correlation_id = 0
         self._received = bytearray()
-        self.heard_at = -math.inf
+        self.heard_at = self.answer_began = -math.inf
         self._timer: asyncio.Handle | None = None  # one timer serves many requests
         self._closes_when_idle = False
-        self._fault = f"lost {name}: the connection is closed"
+        self.fault = ""
+        self._closed_message = f"lost {name}: the connection is closed"
         self.latency = Latency()
         self.paused_until = -math.inf
         self.is_open = False
@@ -67,6 +70,11 @@ class Channel(asyncio.Protocol):
     def timeout_seconds(self) -> float:
         """The silence after which the connection is closed."""
         return self.latency.scale(SILENCE_SECONDS)
+
+    @property
+    def waited_seconds(self) -> float:
+        """The age of the oldest request without an answer; 0 if there is none."""
+        return self._loop.time() - self._requests[0].sent_at if self._requests else 0.0
 
     def send(
         self, key: int, version: int, body: bytes, *, wait_seconds: float = 0.0, limit_bytes: int = ANSWER_LIMIT_BYTES
@@ -84,7 +92,7 @@ class Channel(asyncio.Protocol):
             ConnectionError: the connection is closed. The future raises it after a later fault.
         """
         if not self.is_open or self._transport.is_closing():
-            raise ConnectionError(self._fault)
+            raise ConnectionError(self.fault or self._closed_message)
         self._correlation_id = (self._correlation_id + 1) % _CORRELATION_IDS
         size_bytes = _REQUEST_START.size - _INT32_BYTES + len(self._client_id) + len(body)
         start = _REQUEST_START.pack(size_bytes, key, version, self._correlation_id)
@@ -106,14 +114,14 @@ class Channel(asyncio.Protocol):
         """Close the connection at once, and fail its requests. Bytes that the kernel does not have are never sent."""
         if not self.is_open:
             return
-        self.is_open, self._fault = False, message or self._fault
+        self.is_open, self.fault = False, message
         self._transport.abort()
         self._received = bytearray()
         if self._timer is not None:
             self._timer.cancel()
         while self._requests:
             if not (answer := self._requests.popleft().answer).done():
-                answer.set_exception(ConnectionError(self._fault))
+                answer.set_exception(ConnectionError(self.fault or self._closed_message))
                 answer.exception()  # Its caller may be gone, which is nothing to log.
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -124,6 +132,8 @@ class Channel(asyncio.Protocol):
         """Deliver each answer that is complete."""
         self.heard_at = self._loop.time()
         received = self._received
+        if not received:
+            self.answer_began = self.heard_at
         received += data
         while self.is_open and len(received) >= _ANSWER_START.size:
             size_bytes, correlation_id = _ANSWER_START.unpack_from(received)

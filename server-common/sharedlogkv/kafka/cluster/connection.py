@@ -3,7 +3,7 @@
 import asyncio
 import math
 import struct
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import Any, Final, TypeAlias, TypeVar
 
 from aiokafka.errors import IncompatibleBrokerVersion
@@ -45,6 +45,9 @@ class BrokerConnection:
         channel: carries the requests.
         versions: the versions of the requests that the broker offers.
         usable_until: the time of the last request that the SASL session allows, by the event loop's clock.
+        kept_until: `distrust` does not close the connection before this time.
+        is_distrusted: True after `distrust`.
+        passed_check: the last check of the broker's identity. A renewal repeats it on the next connection.
     """
 
     def __init__(self, address: Address, channel: Channel) -> None:
@@ -53,6 +56,9 @@ class BrokerConnection:
         self.channel = channel
         self.versions: OfferedVersions = {}
         self.usable_until = math.inf
+        self.kept_until = -math.inf
+        self.is_distrusted = False
+        self.passed_check: Callable[[BrokerConnection], Awaitable[object]] | None = None
 
     @property
     def alive(self) -> bool:
@@ -63,6 +69,16 @@ class BrokerConnection:
         """Take no further request, and close the connection after the last answer."""
         self.usable_until = -math.inf
         self.channel.close_when_idle()
+
+    def distrust(self) -> None:
+        """Have the connection replaced, because its broker denies a topic, a role or a right that we expect.
+
+        The next connection may reach another broker at this address, or have new credentials.
+        """
+        self.is_distrusted = True
+        self.usable_until = min(self.usable_until, self.kept_until)
+        if not self.alive:
+            self.retire()
 
     def abort(self) -> "asyncio.Future[None]":
         """Close the connection at once. The future ends when the socket is released."""

@@ -13,10 +13,11 @@ from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv.kafka.cluster.channel import Channel
 from sharedlogkv.kafka.cluster.connection import BrokerConnection
 from sharedlogkv.kafka.cluster.credentials import Credentials
+from sharedlogkv.kafka.librdkafka import LOGIN_FAILURE
 from sharedlogkv.kafka.login import DEFAULT_CLIENT_ID, OAuthBearer, Password
 from sharedlogkv.kafka.trust import try_each_ca
 from sharedlogkv.network.sockets import name_for_tls, open_socket
-from sharedlogkv.network.steps import STEP_SECONDS, Attempt, Step
+from sharedlogkv.network.steps import STEP_SECONDS, Attempt, Step, StepFailed
 
 SESSION_RATIO: Final = 0.95
 """The share of a SASL session in which requests are sent. After its end, a request closes the connection (KIP-368)."""
@@ -31,6 +32,16 @@ class LoginRefused(ConnectionError):
     def __init__(self, message: str, code: int = KafkaError.SASL_AUTHENTICATION_FAILED) -> None:
         super().__init__(message)
         self.code = code
+
+
+def is_rejection(error: BaseException | None) -> bool:
+    """Return whether a login or a certificate was rejected. A broker that stops during a handshake rejects nothing.
+
+    With TLS 1.3, the alert about our certificate arrives after the handshake. OpenSSL's text tells it in any step.
+    """
+    if not isinstance(error, StepFailed) or error.step is Step.CREDENTIALS:
+        return False
+    return isinstance(error.__cause__, LoginRefused) or bool(LOGIN_FAILURE.search(str(error)))
 
 
 async def connect(

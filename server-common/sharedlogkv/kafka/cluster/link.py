@@ -4,6 +4,7 @@
 - A silent attempt may be slow or lost. It continues, and another one starts beside it. The first to succeed wins.
 - Before a SASL session ends, the next connection is opened beside the working one.
 - An unused connection is closed before a NAT or a load balancer silently forgets it.
+- After failures, attempts follow the pause of the address (`backoff`).
 """
 
 import asyncio
@@ -13,9 +14,10 @@ from contextlib import suppress
 from typing import Final, TypeAlias
 
 from sharedlogkv.kafka.cluster.address import Address
+from sharedlogkv.kafka.cluster.backoff import REFUSAL_SECONDS, Backoff
 from sharedlogkv.kafka.cluster.connection import BrokerConnection
 from sharedlogkv.network.latency import Latency
-from sharedlogkv.network.steps import Attempt, Step
+from sharedlogkv.network.steps import Attempt, Step, StepFailed
 
 Connect: TypeAlias = Callable[[Address, Attempt], Awaitable[BrokerConnection]]
 """Opens a connection, or raises `ConnectionError`. See `handshake.connect`."""
@@ -50,13 +52,14 @@ class Link:
         opened_by: the attempt that has opened the last connection.
     """
 
-    def __init__(self, address: Address, connect: Connect) -> None:
+    def __init__(self, address: Address, connect: Connect, backoff: Backoff) -> None:
         self._loop = asyncio.get_running_loop()
         self.address = address
         self.latency = Latency()
         self.failure: BaseException | None = None
         self.opened_by: Attempt | None = None
         self._connect = connect
+        self._backoff = backoff
         self._connection: BrokerConnection | None = None
         self._unreleased: set[BrokerConnection] = set()  # with those that wait for their last answers
         self._attempts: dict[asyncio.Task[None], Attempt] = {}  # the oldest first
@@ -71,6 +74,17 @@ class Link:
         return self._connection is not None and self._connection.alive
 
     @property
+    def is_active(self) -> bool:
+        """True if a connection is open, or is being opened."""
+        return self.alive or bool(self._attempts)
+
+    def is_responsive(self, seconds: float) -> bool:
+        """Return whether the connection is open and trusted, and has owed no answer for this time."""
+        if (connection := self._connection) is None or connection.is_distrusted:
+            return False
+        return connection.alive and connection.channel.waited_seconds + 0.001 < seconds  # uvloop counts milliseconds
+
+    @property
     def problem(self) -> str:
         """The message for a caller whose time is up."""
         if not self.alive and self.failure is not None:
@@ -83,7 +97,7 @@ class Link:
         """Return the connection. Call this for each request, because a renewal replaces the connection.
 
         Raises:
-            ConnectionError: an attempt to connect has failed, or the link is closed.
+            ConnectionError: an attempt to connect has failed, the address has a pause, or the link is closed.
         """
         if self.take_open() is None:
             await self._replace_connection()
@@ -94,6 +108,12 @@ class Link:
         """Return the result of `connection` if it needs no wait; otherwise None."""
         self._used_at, connection = self._loop.time(), self._connection
         return connection if connection is not None and connection.alive else None
+
+    def preconnect(self) -> None:
+        """Start an attempt to connect in the background, unless the address has a pause."""
+        self._used_at = self._loop.time()
+        with suppress(ConnectionError):
+            self._start_attempt()
 
     def drop(self) -> None:
         """Close all connections at once. The next request opens another."""
@@ -112,11 +132,13 @@ class Link:
         """Wait until an attempt has opened a new connection. Raise the error of the first attempt that fails."""
         former = self._connection
         while self._connection is former:
-            if self._is_closed:
-                raise ConnectionError(f"the connection to {self.address} was closed")
-            if (seconds := self._count_seconds_to_next_attempt()) < 0.001:  # uvloop's timers count milliseconds
+            if self._is_closed or not self._attempts:
                 self._start_attempt()
-                continue
+            if (seconds := self._count_seconds_to_next_attempt()) < 0.001:  # uvloop's timers count milliseconds
+                silent, seconds = next(iter(self._attempts.values())), NEXT_ATTEMPT_SECONDS
+                with suppress(ConnectionError):  # During a pause, the silent attempts continue alone.
+                    self._start_attempt()
+                    self._backoff.note_failure(self.address, StepFailed(silent.describe_wait(), silent.step))
             done, _ = await asyncio.wait(list(self._attempts), timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
             for task in done:
                 if self._connection is former and not task.cancelled():
@@ -124,8 +146,6 @@ class Link:
 
     def _count_seconds_to_next_attempt(self) -> float:
         attempts = self._attempts.values()
-        if not attempts:
-            return 0.0
         if any(attempt.step in _UNREPEATED_STEPS for attempt in attempts):
             return NEXT_ATTEMPT_SECONDS
         silent_since = max(attempt.step_began for attempt in attempts)
@@ -136,6 +156,9 @@ class Link:
         return next_at - self._loop.time()
 
     def _start_attempt(self) -> None:
+        if self._is_closed:
+            raise ConnectionError(f"the connection to {self.address} was closed")
+        self._backoff.admit(self.address)
         if len(self._attempts) >= ATTEMPTS_LIMIT:
             list(self._attempts)[1].cancel()
         attempt = Attempt(str(self.address), self._attempt_number)
@@ -145,16 +168,35 @@ class Link:
         task.add_done_callback(self._end_attempt)
 
     def _end_attempt(self, task: "asyncio.Task[None]") -> None:
-        del self._attempts[task]
+        attempt = self._attempts.pop(task)
         if not task.cancelled():
             self.failure = task.exception()
+            if isinstance(self.failure, ConnectionError) and attempt.step is not Step.CREDENTIALS:
+                self._backoff.note_failure(self.address, self.failure)
+
+    def _release(self, connection: BrokerConnection, opened_at: float) -> None:
+        """Forget a closed connection. A broker that hangs up right after each login gets pauses too."""
+        self._unreleased.discard(connection)
+        if connection.channel.fault and self._loop.time() < opened_at + REFUSAL_SECONDS:
+            self._backoff.note_failure(self.address, ConnectionError(connection.channel.fault))
 
     async def _run_attempt(self, attempt: Attempt) -> None:
         connection = await self._connect(self.address, attempt)
+        former, opened_at = self._connection, self._loop.time()
+        self._backoff.resume(self.address)
         self._unreleased.add(connection)
-        connection.channel.closed.add_done_callback(lambda _: self._unreleased.discard(connection))
+        connection.channel.closed.add_done_callback(lambda _: self._release(connection, opened_at))
         connection.channel.latency = self.latency
         self.latency.seconds = max(self.latency.seconds, attempt.seconds.get(Step.FIRST_REQUEST, 0.0))
+        if former is not None and former.is_distrusted:
+            connection.kept_until = opened_at + REFUSAL_SECONDS
+        elif former is not None and former.alive and former.passed_check:
+            try:
+                with suppress(ConnectionError):  # The next request repeats a failed check, and reports it.
+                    await former.passed_check(connection)
+            except asyncio.CancelledError:
+                connection.abort()
+                raise
         for task in (*self._attempts, self._keeper):
             if task is not None and task is not asyncio.current_task():
                 task.cancel()

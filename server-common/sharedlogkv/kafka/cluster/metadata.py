@@ -44,6 +44,7 @@ class Metadata:
         topic_id: in the URL-safe base64 that Kafka's tools print; `NO_TOPIC_ID` if the broker has no ids.
         operations: a bit for the code of each ACL operation that we may use on the topic; 0 if they are not known.
         racks: `broker.rack` of the brokers that have one, by id. It is empty if no topic was asked for.
+        cluster_id: None if the broker names none. Some services name a different one in each answer.
     """
 
     brokers: Mapping[int, Address]
@@ -52,6 +53,7 @@ class Metadata:
     topic_id: str = NO_TOPIC_ID
     operations: int = 0
     racks: Mapping[int, str] = field(default_factory=dict)
+    cluster_id: str | None = None
 
     def find_leader_rack(self, partition: int) -> str:
         """Return the rack of the broker that leads a partition; empty if it has none, or if no broker leads."""
@@ -108,13 +110,14 @@ def build_metadata(version: int, topic: str | None, *, with_operations: bool) ->
 def parse_metadata(version: int, topic: str | None, answer: bytes) -> tuple[Metadata, int]:
     """Return the metadata, and the pause in ms that a quota demands."""
     schema = MetadataResponse_v4.SCHEMA if version == 4 else _ANSWER
-    *_, pause_ms, nodes, _, _, topics = schema.decode(io.BytesIO(answer))
+    *_, pause_ms, nodes, cluster_id, _, topics = schema.decode(io.BytesIO(answer))
     brokers = {node_id: Address(host, port) for node_id, host, port, *_ in nodes if host and 0 < port < 1 << 16}
     if topic is None:
-        return Metadata(brokers, {}), pause_ms
+        return Metadata(brokers, {}, cluster_id=cluster_id), pause_ms
     [fields] = [each for each in topics if each[1] == topic]
     metadata = (_parse_old_topic if version == 4 else _parse_topic)(brokers, fields)
-    return replace(metadata, racks={node_id: rack for node_id, _, _, rack, *_ in nodes if rack}), pause_ms
+    racks = {node_id: rack for node_id, _, _, rack, *_ in nodes if rack}
+    return replace(metadata, racks=racks, cluster_id=cluster_id), pause_ms
 
 
 def _parse_topic(brokers: Mapping[int, Address], fields: Sequence[Any]) -> Metadata:

@@ -1,30 +1,46 @@
-"""Knows the broker that leads a partition.
+"""Decides which answers about a partition to believe, and knows the broker that leads it (ADR 57).
+
+An address may lead to any broker of any cluster, and a broker may be behind. So once the topic's id is known, the
+brokers are asked in turn, and a connection must show this id before it is used.
+
+| answer | it is believed |
+|---|---|
+| the known topic id, with the highest leader epoch so far | at once, under any cluster id, also after a loss |
+| a lower leader epoch, as after a restore from an old disk | if it lasts (`doubt`) |
+| no such topic, or another topic id | if it lasts. For another cluster, the time begins once that is believed. |
+| a later beginning or an earlier end of the log | if it lasts |
 
 No timeout tells a dead leader from a slow one, but the cluster does. So while the leader is slow, another broker is
 asked who leads. The wait ends as soon as it names another leader.
 """
 
 import asyncio
-import math
+import functools
+import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 
 from confluent_kafka import KafkaError
 
 from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv.kafka.cluster.brokers import Brokers
-from sharedlogkv.kafka.cluster.metadata import Metadata
+from sharedlogkv.kafka.cluster.connection import BrokerConnection
+from sharedlogkv.kafka.cluster.doubt import Doubt
+from sharedlogkv.kafka.cluster.link import Link
+from sharedlogkv.kafka.cluster.metadata import NO_EPOCH, NO_TOPIC_ID, Metadata, PartitionMetadata
 from sharedlogkv.kafka.cluster.produce import PARTITION
 from sharedlogkv.kafka.cluster.retry_pause import RetryPause
+
+T = TypeVar("T")
 
 SLOW_CONNECT_SECONDS: Final = 0.05
 SLOW_ANSWER_SECONDS: Final = 1.0
 """Time after which another broker is asked who leads, while a connection is opened and while an answer is due. Kafka
 needs longer than a second to notice a lost broker."""
 
-SECOND_OPINION_SECONDS: Final = 3.0
-"""While the search for a leader goes on, another broker is asked after each such time."""
+_OWN_ERRORS: Final = (KafkaError.FENCED_LEADER_EPOCH, KafkaError.OFFSET_NOT_AVAILABLE)
+"""We are behind, or too early. These errors say nothing against the broker."""
 
 _LASTING_ERRORS: Final = frozenset(
     {
@@ -37,13 +53,17 @@ _LASTING_ERRORS: Final = frozenset(
 
 
 class TopicError(Exception):
-    """The broker does not know the topic, or refuses it. `code` is Kafka's error code."""
+    """The broker does not know the topic, or refuses it. `code` is Kafka's error code.
 
-    def __init__(self, topic: str, code: int) -> None:
+    A replaced topic is missing too. `other_id` is then the id of the topic that has its name.
+    """
+
+    def __init__(self, topic: str, code: int, *, other_id: str | None = None) -> None:
+        self.other_id = other_id
         self.code = code
         self.is_missing = code == KafkaError.UNKNOWN_TOPIC_OR_PART
         state = "does not exist" if self.is_missing else f"can't be used: {KafkaError(code).name()} ({code})"
-        super().__init__(f"the topic {topic} {state}")
+        super().__init__(f"the topic {topic} {'was deleted and created again' if other_id else state}")
 
 
 class Leader(NamedTuple):
@@ -61,39 +81,108 @@ class Partition:
         topic: name of the topic.
         number: number of the partition.
         leader: the leader, as far as we know; None if it must be looked up.
-        metadata: the last answer about the topic.
+        metadata: the last believed answer that has shown the topic.
+        topic_id: the id that the topic must have. With None, any topic of this name and its absence count at once.
+        loss: not None while the topic with this id is believed to be gone.
     """
 
-    def __init__(self, brokers: Brokers, topic: str, number: int = PARTITION) -> None:
+    def __init__(self, brokers: Brokers, topic: str, topic_id: str | None = None, *, number: int = PARTITION) -> None:
         self.brokers = brokers
         self.topic = topic
+        self.topic_id = topic_id
         self.number = number
         self.leader: Leader | None = None
         self.metadata = Metadata({}, {})
-        self._last_leader: Address | None = None  # asked last, because it learns late of its successor
-        self._described_at = self._search_began = self._searched_at = -math.inf  # by the event loop's clock
+        self.loss: TopicError | None = None
+        self._epoch = NO_EPOCH
+        self._beginning = self._end = self._turn = 0
+        self._checked: weakref.WeakSet[BrokerConnection] = weakref.WeakSet()
+        self._lost_topic = Doubt()
+        self._lower_epoch = Doubt(2)  # A former leader looks the same while the other brokers are unreachable.
+        self._later_beginning = Doubt(0.25)  # Only the leader can tell, and a replica's start waits for it.
+        self._earlier_end = Doubt(0.25)
 
-    async def describe(self) -> Metadata:
-        """Ask a broker for the topic, and note the leader. The caller limits the time.
+    async def ask(self, request: Callable[[BrokerConnection], Awaitable[T]], *, silent: Address | None = None) -> T:
+        """Send a request to the brokers in turn. See `Brokers.ask`."""
+        self._turn += self.topic_id is not None
+        return await self.brokers.ask(request, turn=self._turn, silent=silent)
+
+    async def describe(self, *, with_operations: bool = False, silent: Address | None = None) -> Metadata:
+        """Return the topic that has the name now, and note the leader. The caller limits the time.
 
         Raises:
-            ConnectionError: no broker has answered.
-            TopicError: the broker does not know the topic, or refuses it.
+            ConnectionError: no broker has given an answer that is believed.
+            TopicError: there is no such topic, or the broker refuses it.
         """
-        metadata = await self.brokers.describe(self.topic, avoid=self._last_leader)
-        if metadata.error_code in _LASTING_ERRORS:
-            self.leader = None
-            raise TopicError(self.topic, metadata.error_code)
-        if metadata.error_code != 0:
-            raise ConnectionError(f"the broker answers {KafkaError(metadata.error_code).name()} for {self.topic}")
-        if self._is_behind(metadata):
-            self.brokers.prefer_another()
-            return metadata
-        self.metadata, self.leader, self._described_at = metadata, None, asyncio.get_running_loop().time()
-        found = metadata.partitions.get(self.number)
-        if found and (address := metadata.brokers.get(found.leader_id)):
-            self.leader, self._last_leader = Leader(address, found.leader_epoch), address
+        metadata = await self.ask(functools.partial(self.describe_on, with_operations=with_operations), silent=silent)
+        if self.topic_id is not None and self.loss is None:
+            self.brokers.connect_witnesses()
+        self._raise_error(metadata.error_code)
         return metadata
+
+    async def describe_on(self, connection: BrokerConnection, *, with_operations: bool = False) -> Metadata:
+        """Return this broker's answer, which may have an error code. Raise `Doubted` unless it is believed."""
+        metadata = await connection.describe(self.topic, with_operations=with_operations)
+        if self._shows_topic(metadata):
+            if self.topic_id is None:
+                self.brokers.check_cluster(connection, metadata)
+            self._note_topic(connection, metadata)
+        else:
+            self._note_absence(connection, metadata)
+        self.brokers.believe(metadata)
+        return metadata
+
+    async def check(self, connection: BrokerConnection) -> None:
+        """Return once the connection has shown the topic's id. That takes one round trip for each connection.
+
+        Raises:
+            ConnectionError: it does not show the id. Only `describe` tells whether the topic is gone.
+            TopicError: the broker refuses the topic.
+        """
+        if not self._is_checked(connection):
+            metadata = await self.describe_on(connection)
+            if self.loss is not None:
+                raise ConnectionError(str(self.loss))
+            self._raise_error(metadata.error_code)
+
+    async def connect(self, link: Link) -> BrokerConnection:
+        """Return a checked connection of a link to the leader. Raises as `check`, also once another broker leads."""
+        async with self.while_led_by(link.address, after_seconds=SLOW_CONNECT_SECONDS):
+            connection = await link.connection()
+            seconds = link.latency.seconds
+            await self.check(connection)
+            link.latency.note_answer(seconds)  # A quick check must not shorten the time for slow batches.
+        return connection
+
+    def take_open(self, link: Link) -> BrokerConnection | None:
+        """Return the result of `connect` if it needs no wait; otherwise None."""
+        connection = link.take_open()
+        return connection if connection is not None and self._is_checked(connection) else None
+
+    def check_exists(self) -> None:
+        """Raise `TopicError` if the topic is believed to be gone."""
+        if self.loss is not None:
+            raise self.loss.with_traceback(None)
+
+    def check_beginning(self, offset: int) -> None:
+        """Raise `Doubted` for a first offset that has risen, until such answers have lasted."""
+        if offset > self._beginning:
+            self._later_beginning.check(f"the leader of {self.topic} says that the log begins at offset {offset}")
+        self._beginning = offset
+        self._later_beginning.reset()
+
+    def check_end(self, offset: int) -> None:
+        """Raise `Doubted` for a high watermark that has fallen, until such answers have lasted."""
+        if offset < self._end:
+            self._earlier_end.check(f"the leader of {self.topic} says that the log ends at offset {offset}")
+        self._end = offset
+        self._earlier_end.reset()
+
+    def note_error(self, connection: BrokerConnection, code: int) -> None:
+        """Note that the supposed leader has answered with an error. Its address may have led to another broker."""
+        self.forget_leader(connection.address)
+        if code not in _OWN_ERRORS:
+            connection.distrust()
 
     async def find_leader(self) -> Leader:
         """Return the known leader, or else ask for it once. Raises as `describe`, also if no broker leads."""
@@ -109,7 +198,7 @@ class Partition:
         pause = RetryPause()
         while True:
             with suppress(ConnectionError, TopicError):
-                if (await self._search()).address != former:
+                if (await self._search(silent=former)).address != former:
                     return
             await pause.wait()
 
@@ -117,28 +206,59 @@ class Partition:
         """End the block with `ConnectionError` once another broker leads. Asking begins after `after_seconds`."""
         return unless_replaced(leader, self.wait_for_other_leader, after_seconds=after_seconds)
 
-    def _is_behind(self, metadata: Metadata) -> bool:
-        """Return whether an answer is older than the last one.
+    def _is_checked(self, connection: BrokerConnection) -> bool:
+        return self.topic_id is None or (connection in self._checked and not connection.is_distrusted)
 
-        An epoch really falls if Kafka is restored from a backup. So a lower epoch counts once the known leader has
-        failed, and no broker has named the higher epoch for `SECOND_OPINION_SECONDS`.
-        """
-        found, known = metadata.partitions.get(self.number), self.metadata.partitions.get(self.number)
-        if found is None or known is None or metadata.topic_id != self.metadata.topic_id:
+    def _shows_topic(self, metadata: Metadata) -> bool:
+        if metadata.error_code != 0:
             return False
-        is_recent = asyncio.get_running_loop().time() < self._described_at + SECOND_OPINION_SECONDS
-        return found.leader_epoch < known.leader_epoch and (is_recent or self.leader is not None)
+        if self.topic_id is not None and metadata.topic_id == NO_TOPIC_ID:  # an old broker during an upgrade
+            return metadata.cluster_id == self.metadata.cluster_id
+        return self.topic_id in (None, metadata.topic_id)
 
-    async def _search(self) -> Leader:
-        """Ask for the leader once. Calls in close succession are one search, which changes its broker regularly."""
-        now = asyncio.get_running_loop().time()
-        if now > self._searched_at + SECOND_OPINION_SECONDS:
-            self._search_began = now
-        elif now > self._search_began + SECOND_OPINION_SECONDS:
-            self._search_began = now
-            self.brokers.prefer_another()
-        self._searched_at = now
-        await self.describe()
+    def _note_topic(self, connection: BrokerConnection, metadata: Metadata) -> None:
+        """Note an answer that shows the topic, or raise `Doubted`."""
+        self.loss = None
+        self._lost_topic.reset()
+        found = metadata.partitions.get(self.number, PartitionMetadata(leader_id=-1))
+        if found.leader_epoch < self._epoch and metadata.topic_id == self.metadata.topic_id:
+            connection.distrust()
+            self._lower_epoch.check(f"{connection} says that the leader epoch has fallen to {found.leader_epoch}")
+        self._lower_epoch.reset()
+        address = metadata.brokers.get(found.leader_id)
+        if address and found.leader_epoch != self._epoch:
+            self.brokers.backoff.resume(address)
+        if metadata.topic_id != self.metadata.topic_id:
+            self._checked.clear()
+        self.metadata, self._epoch = metadata, found.leader_epoch
+        self.leader = Leader(address, found.leader_epoch) if address else None
+        self._checked.add(connection)
+        connection.passed_check = self.describe_on
+
+    def _note_absence(self, connection: BrokerConnection, metadata: Metadata) -> None:
+        """Note an answer with an error or another topic, or raise `Doubted`."""
+        code, unknown = metadata.error_code, KafkaError.UNKNOWN_TOPIC_OR_PART
+        self._checked.clear()  # Requests have only the topic's name, so open connections would reach a new topic.
+        self.brokers.check_cluster(connection, metadata)
+        if code == KafkaError.TOPIC_AUTHORIZATION_FAILED:
+            connection.distrust()
+            self.brokers.renew_logins()
+        elif code in (0, unknown) and self.topic_id is not None:
+            connection.distrust()
+            loss = TopicError(self.topic, unknown, other_id=None if code else metadata.topic_id)
+            self._lost_topic.check(f"{connection} says that {loss}")
+            self.loss = loss
+        self.leader = None
+
+    def _raise_error(self, code: int) -> None:
+        if code in _LASTING_ERRORS:
+            raise TopicError(self.topic, code)
+        if code != 0:
+            raise ConnectionError(f"the broker answers {KafkaError(code).name()} for {self.topic}")
+
+    async def _search(self, *, silent: Address | None = None) -> Leader:
+        await self.describe(silent=silent)
+        self.check_exists()
         if self.leader is None:
             raise ConnectionError(f"the partition of {self.topic} has no leader at the moment")
         return self.leader

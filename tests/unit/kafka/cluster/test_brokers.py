@@ -5,7 +5,6 @@ import asyncio
 import pytest
 
 from sharedlogkv.kafka.cluster.address import Address
-from sharedlogkv.kafka.cluster.partition import Partition
 from sharedlogkv.network.steps import StepFailed
 from tests.support.log.virtual_cluster import FIRST, SECOND, THIRD, VirtualCluster, now
 from tests.support.virtual_time import in_virtual_time
@@ -16,7 +15,7 @@ async def test_concurrent_requests_to_a_far_cluster_share_one_connection():
     cluster = VirtualCluster(round_trip_seconds=0.15)
     brokers = cluster.build_brokers()
     for _ in range(10):
-        await asyncio.gather(*(brokers.describe("t") for _ in range(24)))
+        await asyncio.gather(*(brokers.describe() for _ in range(24)))
     assert cluster.attempts == [SECOND]
 
 
@@ -24,10 +23,10 @@ async def test_concurrent_requests_to_a_far_cluster_share_one_connection():
 @in_virtual_time
 async def test_a_lost_bootstrap_broker_delays_one_request_by_a_tenth_of_a_second(is_frozen):
     brokers = VirtualCluster(is_frozen=is_frozen, lost_at=1).build_brokers(FIRST)
-    await brokers.describe("t")
+    await brokers.describe()
     await asyncio.sleep(1)
     for _ in range(10):
-        await brokers.describe("t")
+        await brokers.describe()
     assert now() < 1.11
 
 
@@ -36,7 +35,7 @@ async def test_a_wrong_password_is_tried_on_three_brokers():
     cluster = VirtualCluster()
     cluster.has_password = False
     with pytest.raises(StepFailed, match=r"broker:1: the login has failed"):
-        await cluster.build_brokers(*(Address("broker", port) for port in range(1, 30))).describe("t")
+        await cluster.build_brokers(*(Address("broker", port) for port in range(1, 30))).describe()
     assert len(cluster.attempts) == 3
 
 
@@ -45,7 +44,7 @@ async def test_a_broker_that_has_failed_is_asked_again_while_another_is_silent()
     cluster = VirtualCluster(is_frozen=True, lost_at=0)
     cluster.has_password = False
     asyncio.get_running_loop().call_later(5, setattr, cluster, "has_password", True)
-    await cluster.build_brokers(FIRST, SECOND).describe("t")
+    await cluster.build_brokers(FIRST, SECOND).describe()
     assert now() < 6.1
     assert cluster.attempts.count(SECOND) <= 6
 
@@ -55,7 +54,7 @@ async def test_a_broker_that_has_failed_is_asked_again_while_another_is_silent()
 async def test_closing_fails_requests_and_leaves_nothing_behind(closed_at):
     cluster = VirtualCluster(round_trip_seconds=0.1)
     brokers = cluster.build_brokers(FIRST, SECOND)
-    request = asyncio.create_task(brokers.describe("t"))
+    request = asyncio.create_task(brokers.describe())
     await asyncio.sleep(closed_at)
     await brokers.close()
     with pytest.raises(ConnectionError, match="closed"):
@@ -67,7 +66,7 @@ async def test_closing_fails_requests_and_leaves_nothing_behind(closed_at):
 async def test_a_broker_with_old_metadata_hides_a_new_leader_only_for_seconds():
     cluster = VirtualCluster(lost_at=0, elected_at=0)
     cluster.stale = {THIRD}
-    partition = Partition(cluster.build_brokers(THIRD), "t")
+    partition = cluster.build_partition(THIRD)
     assert (await partition.find_leader()).address == FIRST
     await asyncio.wait_for(partition.wait_for_other_leader(FIRST), 7)
     for _ in range(5):
@@ -76,30 +75,30 @@ async def test_a_broker_with_old_metadata_hides_a_new_leader_only_for_seconds():
 
 
 @in_virtual_time
-async def test_a_dead_bootstrap_address_is_not_preferred_to_the_broker_to_avoid():
+async def test_a_dead_bootstrap_address_gets_no_turn():
     brokers = VirtualCluster(is_frozen=True, lost_at=0).build_brokers(FIRST, SECOND)
-    for _ in range(10):
-        await brokers.ask(lambda connection: connection.read_versions(), avoid=SECOND)
+    for turn in range(10):
+        await brokers.ask(lambda connection: connection.read_versions(), turn=turn)
     assert now() == pytest.approx(1, abs=0.01)
 
 
 @in_virtual_time
 async def test_a_fallen_epoch_counts_only_after_seconds():
     cluster = VirtualCluster(elected_at=0)
-    partition = Partition(cluster.build_brokers(), "t")
+    partition = cluster.build_partition()
     partition.forget_leader((await partition.find_leader()).address)
     cluster.elected_at = 3600
     await partition.wait_for_other_leader(SECOND)
-    assert (partition.leader, round(now())) == ((FIRST, 0), 3)
+    assert (partition.leader, round(now())) == ((FIRST, 0), 8)
 
 
 @in_virtual_time
 async def test_a_cancelled_request_does_not_count_against_a_healthy_broker():
     cluster = VirtualCluster(round_trip_seconds=0.15)
     brokers = cluster.build_brokers()
-    await brokers.describe("t")
+    await brokers.describe()
     with pytest.raises(TimeoutError):
-        await asyncio.wait_for(brokers.describe("t"), 0.1)
+        await asyncio.wait_for(brokers.describe(), 0.1)
     began = now()
-    await brokers.describe("t")
+    await brokers.describe()
     assert (now() - began, cluster.attempts) == (pytest.approx(0.15), [SECOND])

@@ -5,7 +5,6 @@ import asyncio
 import pytest
 from confluent_kafka import KafkaError
 
-from sharedlogkv.kafka.cluster.partition import Partition
 from sharedlogkv_replica.errors import LogRefused, LogUnavailable
 from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.kafka.coordinator import Coordinator
@@ -15,9 +14,9 @@ from tests.support.log.virtual_cluster import SECOND, VirtualCluster, now
 from tests.support.virtual_time import in_virtual_time
 
 
-async def raise_epoch(brokers):
-    delivery = BatchDelivery(PartitionLeader(Partition(brokers, "t")), counters=LogCounters())
-    await delivery.raise_epoch(Coordinator(brokers, "sharedlogkv-t"), now() + 20)
+async def raise_epoch(partition):
+    delivery = BatchDelivery(PartitionLeader(partition), counters=LogCounters())
+    await delivery.raise_epoch(Coordinator(partition, "sharedlogkv-t"), now() + 20)
 
 
 @pytest.mark.parametrize(
@@ -32,23 +31,23 @@ async def test_an_error_names_its_usual_remedy(code, error, words):
     cluster = VirtualCluster()
     cluster.coordinator_code = code
     with pytest.raises(error, match=words):
-        await raise_epoch(cluster.build_brokers())
+        await raise_epoch(cluster.build_partition())
 
 
 @in_virtual_time
 async def test_an_unsuitable_broker_is_not_blamed_on_the_coordinator_or_on_a_right():
-    brokers = VirtualCluster().build_brokers()
-    del (await brokers.shared_link(SECOND).connection()).versions[10]
+    partition = VirtualCluster().build_partition()
+    del (await partition.brokers.shared_link(SECOND).connection()).versions[10]
     with pytest.raises(LogRefused, match=r"^the broker second:9092 does not offer the request FindCoordinator"):
-        await raise_epoch(brokers)
+        await raise_epoch(partition)
 
 
 @pytest.mark.parametrize("is_frozen", [False, True], ids=["killed", "frozen"])
 @pytest.mark.parametrize("elected_at", [2, 9])
 @in_virtual_time
 async def test_the_successor_of_a_lost_coordinator_is_found_at_once(is_frozen, elected_at):
-    brokers = VirtualCluster(is_frozen=is_frozen, lost_at=1, elected_at=elected_at).build_brokers()
-    await raise_epoch(brokers)
+    partition = VirtualCluster(is_frozen=is_frozen, lost_at=1, elected_at=elected_at).build_partition()
+    await raise_epoch(partition)
     await asyncio.sleep(1)
-    await raise_epoch(brokers)
+    await raise_epoch(partition)
     assert 0 <= now() - elected_at <= 0.1

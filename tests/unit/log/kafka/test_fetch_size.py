@@ -15,6 +15,7 @@ def settle(size_bytes=NEAR_FETCH_BYTES, *, round_trip_seconds=0.001, rate=1e9, b
     for _ in range(20):
         received_bytes = min(size_bytes, backlog_bytes)
         seconds = round_trip_seconds + received_bytes / rate
+        facts["download_seconds"] = received_bytes / rate
         size_bytes = choose_size(size_bytes, received_bytes=received_bytes, seconds=seconds, **facts)
     return size_bytes
 
@@ -26,7 +27,8 @@ def settle(size_bytes=NEAR_FETCH_BYTES, *, round_trip_seconds=0.001, rate=1e9, b
         ({"round_trip_seconds": 0.15}, FAR_FETCH_BYTES),
         ({"round_trip_seconds": 0.15, "is_awaited": False}, NEAR_FETCH_BYTES),
         ({"round_trip_seconds": 0.15, "backlog_bytes": 1000}, NEAR_FETCH_BYTES),
-        ({"round_trip_seconds": 2.5}, NEAR_FETCH_BYTES // 4),
+        ({"round_trip_seconds": 2.5}, NEAR_FETCH_BYTES),
+        ({"rate": 10_000}, NEAR_FETCH_BYTES // 4),
         ({"rate": 300_000}, NEAR_FETCH_BYTES // 2),
         ({"is_throttled": True}, NEAR_FETCH_BYTES),
         ({"is_throttled": True, "backlog_bytes": 0}, MIN_FETCH_BYTES),

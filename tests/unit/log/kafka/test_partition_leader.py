@@ -5,7 +5,6 @@ import math
 
 import pytest
 
-from sharedlogkv.kafka.cluster.partition import Partition
 from sharedlogkv.kafka.cluster.retry_pause import FAILOVER_SECONDS, LONG_PAUSE_SECONDS
 from sharedlogkv.network.steps import Step
 from sharedlogkv_replica.core.control_records import ProducerIdentity
@@ -22,8 +21,8 @@ from tests.support.virtual_time import in_virtual_time
 LOST_AT = 1.0
 
 
-def build_delivery(brokers):
-    return BatchDelivery(PartitionLeader(Partition(brokers, "topic")), counters=LogCounters())
+def build_delivery(partition):
+    return BatchDelivery(PartitionLeader(partition), counters=LogCounters())
 
 
 async def append(delivery, timeout_seconds=20.0, size_bytes=1):
@@ -38,7 +37,7 @@ async def append(delivery, timeout_seconds=20.0, size_bytes=1):
 @in_virtual_time
 async def test_an_append_ends_within_a_tenth_of_a_second_after_the_election(bootstrap, is_frozen, election_seconds):
     cluster = VirtualCluster(is_frozen=is_frozen, lost_at=LOST_AT, elected_at=LOST_AT + election_seconds)
-    delivery = build_delivery(cluster.build_brokers(bootstrap))
+    delivery = build_delivery(cluster.build_partition(bootstrap))
     await append(delivery)
     await asyncio.sleep(LOST_AT)
     assert 0 <= await append(delivery) - cluster.elected_at <= 0.1
@@ -47,7 +46,7 @@ async def test_an_append_ends_within_a_tenth_of_a_second_after_the_election(boot
 @in_virtual_time
 async def test_a_long_outage_costs_each_broker_one_connection_and_few_lookups():
     cluster = VirtualCluster(lost_at=0)
-    delivery = build_delivery(cluster.build_brokers())
+    delivery = build_delivery(cluster.build_partition())
     for _ in range(6):
         with pytest.raises(LogUnavailable, match="first:9092: the TCP handshake has failed"):
             await append(delivery, 10.0)
@@ -63,7 +62,7 @@ async def test_a_long_outage_costs_each_broker_one_connection_and_few_lookups():
 async def test_slow_batches_get_the_time_that_they_need(size_bytes, upload_seconds, resends):
     cluster = VirtualCluster()
     cluster.bytes_per_second = size_bytes / upload_seconds
-    delivery = build_delivery(cluster.build_brokers())
+    delivery = build_delivery(cluster.build_partition())
     for _ in range(3):
         await append(delivery, 30, size_bytes)
     assert delivery._counters.resends == resends
@@ -73,7 +72,7 @@ async def test_slow_batches_get_the_time_that_they_need(size_bytes, upload_secon
 async def test_a_slow_look_up_is_named_and_serves_a_later_append():
     cluster = VirtualCluster()
     cluster.delays[Step.DNS] = 5
-    delivery = build_delivery(cluster.build_brokers())
+    delivery = build_delivery(cluster.build_partition())
     for broker in (SECOND, FIRST):
         with pytest.raises(LogUnavailable, match=f"{broker}: the DNS look-up gets no answer"):
             await append(delivery, 4)
@@ -84,10 +83,10 @@ async def test_a_slow_look_up_is_named_and_serves_a_later_append():
 @in_virtual_time
 async def test_a_refused_request_is_repeated_on_a_new_connection_with_new_credentials(knows_leader):
     cluster = VirtualCluster()
-    brokers = cluster.build_brokers()
+    partition = cluster.build_partition()
     if knows_leader:
-        await brokers.describe("topic")
-    delivery, cluster.has_rights = build_delivery(brokers), False
+        await partition.describe()
+    delivery, cluster.has_rights = build_delivery(partition), False
     with pytest.raises(LogRefused, match="TOPIC_AUTHORIZATION_FAILED"):
         await append(delivery)
     cluster.has_rights = True
@@ -99,8 +98,8 @@ async def test_a_refused_request_is_repeated_on_a_new_connection_with_new_creden
 async def test_a_standby_needs_one_round_trip_for_its_epoch_and_one_for_its_batch(event):
     cluster = VirtualCluster(is_frozen=True, round_trip_seconds=0.15)
     cluster.session_seconds = 30 if event == "sessions end" else math.inf
-    brokers = cluster.build_brokers()
-    delivery, coordinator = build_delivery(brokers), Coordinator(brokers, "id")
+    partition = cluster.build_partition()
+    delivery, coordinator = build_delivery(partition), Coordinator(partition, "id")
     await Preconnector([delivery.preconnect, coordinator.preconnect]).wait_for_first_round()
     await asyncio.sleep(600)
     if event == "a broker is lost":
@@ -117,7 +116,7 @@ async def test_a_standby_needs_one_round_trip_for_its_epoch_and_one_for_its_batc
 @in_virtual_time
 async def test_a_standby_connects_to_the_successor_of_a_broker_that_refuses_connections():
     cluster = VirtualCluster(lost_at=1, elected_at=9)
-    leader = PartitionLeader(Partition(cluster.build_brokers(), "topic"))
+    leader = PartitionLeader(cluster.build_partition())
     Preconnector([leader.preconnect]).start()
     await asyncio.sleep(25)
     assert (leader.alive, leader.partition.leader.address) == (True, SECOND)
@@ -125,10 +124,10 @@ async def test_a_standby_connects_to_the_successor_of_a_broker_that_refuses_conn
 
 @in_virtual_time
 async def test_a_lost_connection_to_the_coordinator_keeps_the_connection_to_the_leader():
-    brokers = VirtualCluster(round_trip_seconds=0.15).build_brokers()
-    delivery, coordinator = build_delivery(brokers), Coordinator(brokers, "id")
+    partition = VirtualCluster(round_trip_seconds=0.15).build_partition()
+    delivery, coordinator = build_delivery(partition), Coordinator(partition, "id")
     await asyncio.gather(delivery.preconnect(), coordinator.preconnect())
-    asyncio.get_running_loop().call_later(0.1, brokers.shared_link(FIRST).drop)
+    asyncio.get_running_loop().call_later(0.1, partition.brokers.shared_link(FIRST).drop)
     await delivery.raise_epoch(coordinator, now() + 5)
     began = now()
     assert await append(delivery) - began == pytest.approx(0.15, abs=0.01)
@@ -137,9 +136,10 @@ async def test_a_lost_connection_to_the_coordinator_keeps_the_connection_to_the_
 @in_virtual_time
 async def test_a_slow_step_towards_the_coordinator_is_named():
     cluster = VirtualCluster()
-    brokers = cluster.build_brokers()
-    delivery = build_delivery(brokers)
+    partition = cluster.build_partition()
+    delivery = build_delivery(partition)
     await delivery.preconnect()
+    await partition.brokers.shared_link(FIRST).take_open().abort()
     cluster.delays[Step.LOGIN] = 10
     with pytest.raises(LogUnavailable, match="first:9092: the login gets no answer"):
-        await delivery.raise_epoch(Coordinator(brokers, "id"), now() + 5)
+        await delivery.raise_epoch(Coordinator(partition, "id"), now() + 5)

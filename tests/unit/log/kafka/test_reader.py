@@ -6,11 +6,11 @@ from asyncio import sleep
 import pytest
 from confluent_kafka import KafkaError
 
+from sharedlogkv.kafka.cluster.doubt import DOUBT_SECONDS
 from sharedlogkv.kafka.cluster.metadata import NO_TOPIC_ID
 from sharedlogkv.network.steps import Step
 from sharedlogkv_replica.errors import LogRefused, LogTruncated, LogUnavailable
 from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location
-from sharedlogkv_replica.log.kafka.read.fetch_source import FALLEN_EPOCH_SECONDS
 from sharedlogkv_replica.log.kafka.security import KafkaSecurity
 from sharedlogkv_replica.log.own_batches import OwnBatches
 from sharedlogkv_replica.log.standby_pace import REST_SECONDS, SERIES_FETCHES, StandbyPace
@@ -204,7 +204,7 @@ class TestLosses:
         cluster = build_cluster()
         cluster.beginning = beginning
         async with cluster.read() as reading:
-            await sleep(0.1)
+            await sleep(1.1)
         assert (reading.offsets, reading.position) == (list(range(beginning, 9)), 9)
 
     @pytest.mark.parametrize(("start", "reason"), [(2, "it begins at offset 3"), (10, "it ends at offset 9")])
@@ -214,7 +214,7 @@ class TestLosses:
         cluster = build_cluster()
         cluster.beginning = 3
         async with cluster.read(start, zone=zone) as reading:
-            await sleep(1)
+            await sleep(1.1)
         assert isinstance(reading.error, LogTruncated)
         assert reason in str(reading.error)
 
@@ -269,8 +269,9 @@ class TestLosses:
         cluster.append()
         async with cluster.read() as reading:
             await sleep(3)
-            cluster.epoch = 0
-            await sleep(FALLEN_EPOCH_SECONDS)
+            cluster.epoch, cluster.end, cluster.stored = 0, 0, []
+            cluster.append()
+            await sleep(2 * DOUBT_SECONDS)
             assert reading.error is None
             await sleep(5)
         assert isinstance(reading.error, LogTruncated)
@@ -283,7 +284,7 @@ class TestLosses:
             cluster.topic_id = "second"
             cluster.cut_connections()
             cluster.append()
-            await sleep(1)
+            await sleep(DOUBT_SECONDS + 1)
         assert (type(reading.error), reading.position) == (LogTruncated, 9)
 
     @in_virtual_time
@@ -306,7 +307,7 @@ class TestOutages:
         cluster = build_cluster()
         async with cluster.read() as reading:
             await sleep(1.1)
-            cluster.connections[-1].is_forgotten = True
+            next(each for each in cluster.connections if each.has_fetched).is_forgotten = True
             cluster.append()
             await sleep(1.3)
         assert (reading.position, caplog.messages) == (10, ["reading has stalled; connecting again"])
@@ -335,7 +336,7 @@ class TestOutages:
         cluster = build_cluster()
         vars(cluster).update(fault)
         async with cluster.read() as reading:
-            await sleep(3)
+            await sleep(DOUBT_SECONDS + 1)
         assert isinstance(reading.error, LogRefused)
         assert reason in str(reading.error)
 
@@ -345,7 +346,6 @@ class TestOutages:
             ({"is_killed": True}, 0, 0.2),
             ({"is_frozen": True}, 0, 0.2),
             ({"stale_view": (0, 0), "end": 9}, 10, 1.1),
-            ({"stale_view": (0, 0), "end": 9}, 0, 6),
         ],
     )
     @in_virtual_time
@@ -445,7 +445,7 @@ class TestDistance:
     async def test_a_far_replay_needs_few_round_trips(self, zone):
         cluster = build_cluster(100, 1, bytes(100_000), round_trip_seconds=0.15)
         async with cluster.read(zone=zone) as reading:
-            await sleep(0.15 * (13 + 5.5))  # 13 to find the leader and to connect
+            await sleep(0.15 * (14 + 5.5))  # 14 to find the leader, to connect, and to see the topic's id
         assert reading.position == 100
 
     @in_virtual_time

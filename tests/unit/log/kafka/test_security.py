@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from sharedlogkv.kafka.cluster.credentials import Credentials
+from sharedlogkv.kafka.librdkafka import build_properties
 from sharedlogkv.kafka.login import Login, Password, Tls
 from sharedlogkv_replica.log.kafka.security import PLAINTEXT, KafkaSecurity, TokenEndpoint
 from tests.support.certificates import create_authority, issue
@@ -69,7 +70,7 @@ async def test_the_credentials_are_the_same_for_every_saved_form(tmp_path: Path,
 
 @pytest.mark.asyncio
 async def test_a_plain_connection_needs_no_properties_and_no_credentials() -> None:
-    assert PLAINTEXT.client_properties(PLAINTEXT.read()) == {}
+    assert build_properties(PLAINTEXT.read()) == {}
     assert await PLAINTEXT.read_credentials() == Credentials()
 
 

@@ -13,6 +13,7 @@ from sharedlogkv.inputs.files import MissingFile
 from sharedlogkv.kafka import login, tokens
 from sharedlogkv.kafka.access_token import REREAD_SECONDS, AccessToken, parse_issued_token
 from sharedlogkv.kafka.errors import NoIdentity, NoToken
+from sharedlogkv.kafka.librdkafka import build_properties
 from sharedlogkv.kafka.tokens import HANG_SECONDS, RETRY_SECONDS, UNUSED_SECONDS, Outage, TokenSource
 from sharedlogkv_replica.config import parse_config
 from sharedlogkv_replica.errors import ConfigError
@@ -157,7 +158,7 @@ async def test_both_libraries_get_the_token_of_a_file_with_the_extensions(form: 
     extensions = {"logicalCluster": "lkc-1", "identityPoolId": "a,b"}
     credentials = await security.read_credentials()
     assert (credentials.token, dict(credentials.login.sasl.extensions)) == ("opaque", extensions)
-    token, _, _, given = security.client_properties(security.read())["oauth_cb"]("")
+    token, _, _, given = build_properties(credentials.login, lambda: (credentials.token, 0))["oauth_cb"]("")
     assert (token, given) == ("opaque", extensions)
 
 

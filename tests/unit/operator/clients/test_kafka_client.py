@@ -1,8 +1,10 @@
 """The operator's client of Kafka on a slow or broken network, in virtual time."""
 
 import asyncio
+from dataclasses import replace
 
 import pytest
+from confluent_kafka import KafkaError
 
 from sharedlogkv.kafka.admin.changes import ChangeSender
 from sharedlogkv.kafka.cluster.handshake import LoginRefused
@@ -10,12 +12,14 @@ from sharedlogkv.kafka.login import IdentityToken, Login, OAuthBearer
 from sharedlogkv.kafka.tokens import TokenSource
 from sharedlogkv.network.steps import Step
 from sharedlogkv_operator.clients.kafka import REQUEST_SECONDS, ConfluentAdmin
-from sharedlogkv_operator.core.errors import KafkaRefused, KafkaTimeout, TokenUnavailable
+from sharedlogkv_operator.core.errors import KafkaRefused, KafkaTimeout, KafkaUnavailable, TokenUnavailable
 from sharedlogkv_operator.core.model.kafka_login import NO_LOGIN, StoreLogin
 from sharedlogkv_operator.core.reasons import Reason
+from sharedlogkv_operator.core.topic.topic import NO_TOPIC_ID, CreateTopic
 from sharedlogkv_operator.metrics import Metrics
+from tests.support.log.routed_clusters import RoutedClusters
 from tests.support.log.virtual_admin import OFFSET, AdminCluster
-from tests.support.log.virtual_cluster import FIRST, SECOND, now
+from tests.support.log.virtual_cluster import ADDRESSES, FIRST, SECOND, THIRD, now
 from tests.support.virtual_time import run as run_virtual
 
 
@@ -95,8 +99,79 @@ def test_a_slow_token_service_is_awaited_until_it_has_failed(monkeypatch):
     run(scenario, login=StoreLogin(Login(None, OAuthBearer(IdentityToken(), ()))))
 
 
-@pytest.mark.usefixtures("cluster")
-def test_a_broker_without_topic_ids_is_refused():
+def test_a_broker_without_topic_ids_is_refused(cluster):
+    cluster.topic_id = NO_TOPIC_ID
     with pytest.raises(KafkaRefused, match="has no topic ids") as refusal:
         run(lambda admin: admin.describe_topic("topic"))
     assert refusal.value.reason is Reason.KAFKA_UNSUPPORTED
+
+
+class TestWrongBrokers:
+    """Brokers that are behind, or belong to another cluster."""
+
+    @pytest.fixture
+    def world(self, monkeypatch):
+        return RoutedClusters(monkeypatch)
+
+    @pytest.mark.parametrize("fault", [{"topic_code": KafkaError.UNKNOWN_TOPIC_OR_PART}, {"topic_id": "new"}], ids=str)
+    def test_a_bound_topic_is_lost_only_if_the_answers_last(self, world, fault):
+        async def scenario(admin):
+            vars(world.ours).update(fault)
+            unbound = await admin.describe_topic("log")
+            assert now() < 0.1
+            asyncio.get_running_loop().call_later(3, vars(world.ours).update, {"topic_code": 0, "topic_id": "ours"})
+            assert (await admin.describe_topic("log", "ours")).id == "ours"
+            vars(world.ours).update(fault)
+            assert await admin.describe_topic("log", "ours") == unbound
+            assert await admin.read_end_offset("log") == (3 if unbound else None)
+
+        run(scenario)
+
+    def test_a_rebuilt_cluster_has_lost_the_topic_in_the_second_pass(self, world):
+        async def scenario(admin):
+            await admin.describe_topic("log", "ours")
+            await asyncio.sleep(1)
+            world.other.topic_code = KafkaError.UNKNOWN_TOPIC_OR_PART
+            world.divert(ADDRESSES, world.other)
+            with pytest.raises(KafkaUnavailable, match="not confirmed") as raised:
+                await admin.describe_topic("log", "ours")
+            assert raised.type is not KafkaTimeout
+            await asyncio.sleep(30)
+            assert await admin.describe_topic("log", "ours") is None
+
+        run(scenario)
+
+    @pytest.mark.parametrize(
+        "change",
+        [
+            lambda admin: admin.create_topic(CreateTopic("log", 1, {})),
+            lambda admin: admin.alter_topic("log", {}),
+            lambda admin: admin.delete_topic("log"),
+        ],
+    )
+    def test_no_change_goes_to_another_cluster(self, world, changes, change):
+        async def scenario(admin):
+            await admin.describe_topic("log")
+            world.divert([FIRST, SECOND], world.other)
+            await change(admin)
+
+        run(scenario)
+        assert [broker for broker, _ in changes] == [THIRD]
+
+    def test_a_topic_that_was_replaced_after_its_description_is_not_deleted(self, world, changes):
+        async def scenario(admin):
+            await admin.describe_topic("log", "ours")
+            world.ours.topic_id = "new"
+            await admin.delete_topic("log")
+
+        run(scenario)
+        assert not changes
+
+    def test_a_new_store_does_not_wait_for_a_steady_cluster_id(self, world, changes):
+        async def scenario(admin):
+            await admin.count_brokers()
+            await admin.create_topic(CreateTopic("log", 1, {}))
+            assert (len(changes), now() < 0.1) == (1, True)
+
+        world.ours.edit = lambda metadata: replace(metadata, cluster_id=str(now()))
+        run(scenario)

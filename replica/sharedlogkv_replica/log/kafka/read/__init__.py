@@ -5,6 +5,7 @@
 | `reader` | yields small batches, while a task fetches the next part of the log |
 | `fetcher`, `fetch_size` | decide when and how much to fetch, and when to skip damage |
 | `fetch_source`, `nearest_broker` | choose the broker, retry without a limit, and notice lost records |
+| `last_batch` | tells whether the log still has the last batch that was read |
 | `fetch_stall`, `read_outage` | notice a stalled connection, and report an outage |
 | `fetch_requests` | encodes the requests |
 | `split` | verifies the batches of an answer, and leaves out aborted transactions |

@@ -41,6 +41,7 @@ class Fetched(NamedTuple):
         aborted: the producer id and the first offset of each aborted transaction that reaches into `data`.
         nearest_id: the broker to fetch from instead, or `NO_BROKER` (KIP-392).
         data: record batches. The last one may be cut.
+        download_seconds: the time from the first byte of the answer to its last.
     """
 
     error_code: int
@@ -50,6 +51,7 @@ class Fetched(NamedTuple):
     aborted: tuple[tuple[int, int], ...] = ()
     nearest_id: int = NO_BROKER
     data: memoryview = memoryview(b"")
+    download_seconds: float = 0.0
 
 
 def build_fetch(version: int, topic: str, fetch: Fetch, *, epoch: int, zone: str) -> bytes:

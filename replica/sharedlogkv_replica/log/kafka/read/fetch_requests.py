@@ -40,7 +40,8 @@ async def send_fetch(
     )
     fetched = connection.parse(functools.partial(fetch_codec.parse_fetched, version), await sent)
     connection.note_pause(fetched.pause_seconds)
-    return fetched
+    seconds = connection.channel.heard_at - connection.channel.answer_began
+    return fetched._replace(download_seconds=seconds) if seconds else fetched
 
 
 async def find_epoch_end(connection: BrokerConnection, topic: str, epoch: int, *, current_epoch: int) -> int:

@@ -2,35 +2,30 @@
 
 | event | reaction |
 |---|---|
-| the leader fails, or says that it does not lead | find the leader again |
-| the leader is silent, or has no records for long | ask another broker who leads, and keep fetching |
-| the leader is silent, but has told of new records over another connection | connect again |
-| the partition has a new leader epoch | ask the leader whether it has the last batch that was read (KIP-320) |
-| the position is out of range | believe it only if the leader's offsets and another broker's metadata agree |
-| the topic is unknown, or its epoch has fallen | ask other brokers for a while, since one may be behind |
+| the leader fails, or answers with an error | keep the position, and find the leader again |
+| the leader is silent | ask other brokers who leads, and keep fetching |
+| the leader is silent or has no records, but the log is known to be longer | connect again |
+| the leader, its epoch or the connection is new | ask the leader whether it has the last batch that was read |
+| the position is out of range | believe it only if the leader's offsets and the metadata agree |
+
+`Partition` decides whom to believe. A leader that is cut off from its cluster still answers fetches. The reader learns
+of its successor through the regular calls of `SharedLog.identify`.
 """
 
 import asyncio
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, suppress
-from typing import Final, NamedTuple
+from typing import Final
 
 from confluent_kafka import KafkaError
 
 from sharedlogkv.inputs.files import UnusableFile
 from sharedlogkv.kafka.admin.errors import RequestFailed
-from sharedlogkv.kafka.admin.progress import is_rejection
 from sharedlogkv.kafka.admin.queries import Boundary, read_offset
 from sharedlogkv.kafka.cluster.connection import BrokerConnection, RequestUnsupported
 from sharedlogkv.kafka.cluster.link import Link
-from sharedlogkv.kafka.cluster.metadata import NO_EPOCH, NO_TOPIC_ID
-from sharedlogkv.kafka.cluster.partition import (
-    SLOW_ANSWER_SECONDS,
-    SLOW_CONNECT_SECONDS,
-    Leader,
-    Partition,
-    TopicError,
-)
+from sharedlogkv.kafka.cluster.metadata import NO_EPOCH
+from sharedlogkv.kafka.cluster.partition import SLOW_ANSWER_SECONDS, Leader, Partition, TopicError
 from sharedlogkv.kafka.cluster.retry_pause import RetryPause
 from sharedlogkv.network.steps import StepFailed
 from sharedlogkv_replica.errors import LogRefused, LogTruncated, LogUnavailable
@@ -41,27 +36,12 @@ from sharedlogkv_replica.log.kafka.read import fetch_requests
 from sharedlogkv_replica.log.kafka.read.fetch_codec import NO_BROKER, Fetch, Fetched
 from sharedlogkv_replica.log.kafka.read.fetch_requests import BrokerError
 from sharedlogkv_replica.log.kafka.read.fetch_stall import StallWatch
+from sharedlogkv_replica.log.kafka.read.last_batch import LastBatch, parse_last_batch
 from sharedlogkv_replica.log.kafka.read.nearest_broker import NearestBroker
 from sharedlogkv_replica.log.kafka.read.read_outage import ReadOutage
-
-MISSING_TOPIC_SECONDS: Final = 2.0
-FALLEN_EPOCH_SECONDS: Final = 30.0
-"""Times for which the brokers must repeat these answers. An epoch really falls if Kafka is restored from a backup."""
-
-QUIET_SECONDS: Final = 5.0
-"""Time without records and without new metadata, after which another broker is asked who leads."""
-
-LOGIN_PAUSE_SECONDS: Final = 1.0
-"""A wrong password or certificate must not flood the brokers."""
+from sharedlogkv_replica.log.kafka.read.split import Split
 
 _MOVED: Final = LEADER_MOVED | {KafkaError.FENCED_LEADER_EPOCH, KafkaError.UNKNOWN_LEADER_EPOCH}
-
-
-class LastBatch(NamedTuple):
-    """The position after the last batch that was read, and the leader epoch in which it was written."""
-
-    end: int = 0
-    epoch: int = NO_EPOCH
 
 
 class RecordsDeleted(LogTruncated):
@@ -80,8 +60,10 @@ class FetchSource:
         asked_at: the time of the last request Fetch, by the event loop's clock.
     """
 
-    def __init__(self, partition: Partition, *, counters: LogCounters, zone: str, known_end: Callable[[], int]) -> None:
-        self.last_batch = LastBatch()
+    def __init__(
+        self, partition: Partition, start: int, *, counters: LogCounters, zone: str, known_end: Callable[[], int]
+    ) -> None:
+        self.last_batch = LastBatch(start)
         self._loop = asyncio.get_running_loop()
         self.asked_at = self._loop.time()
         self._partition = partition
@@ -96,14 +78,10 @@ class FetchSource:
         self._pause = RetryPause()
         self._link: Link | None = None
         self._checked: Leader | None = None  # the last leader that had `last_batch`
-        self._topic_id = NO_TOPIC_ID  # of the batches that were read
-        self._doubted_since: dict[str, float] = {}
-        self._lookup: asyncio.Task[None] | None = None
-        self._quiet_since = self._loop.time()
-        self._quiet_metadata = partition.metadata
+        self._is_interrupted = True  # since that check, so the broker may have restarted
 
     async def fetch(self, fetch: Fetch) -> Fetched:
-        """Return an answer whose error code is 0, or tells of damage. Raises the errors of `SharedLog.read`."""
+        """Return an answer without an error. Raises the errors of `SharedLog.read`."""
         while True:
             leader = self._partition.leader
             try:
@@ -114,22 +92,19 @@ class FetchSource:
             except (ConnectionError, TopicError) as error:
                 if leader is not None and self._partition.leader == leader:
                     self._partition.forget_leader(leader.address)
+                self._is_interrupted = True
                 self._raise_if_final(error)
                 await self._wait_after(error, has_leader=leader is not None)
             else:
                 self._outage.end()
                 self._pause.end_outage()
-                self._doubted_since.clear()
-                self._watch_quiet(fetched)
                 return fetched
 
-    def note_batch(self, end: int, epoch: int) -> None:
+    def note_batch(self, batch: LastBatch) -> None:
         """Note the last batch of an answer. No checksum covers its epoch, so an impossible one is ignored."""
         assert self._checked is not None, "there was an answer"
-        if self._topic_id == NO_TOPIC_ID:
-            self._topic_id = self._partition.metadata.topic_id
-        if self.last_batch.epoch <= epoch <= self._checked.epoch:
-            self.last_batch = LastBatch(end, epoch)
+        if self.last_batch.epoch <= batch.epoch <= self._checked.epoch:
+            self.last_batch = batch
 
     def reconnect(self) -> None:
         """Send the next fetch to the partition's leader, over a new connection."""
@@ -145,23 +120,23 @@ class FetchSource:
         self._stall_watch.close()
         if self._link is not None:
             self._link.close()
-        if self._lookup is not None:
-            self._lookup.cancel()
 
     async def _fetch_once(self, leader: Leader, fetch: Fetch) -> Fetched:
-        topic_id = self._partition.metadata.topic_id
-        if NO_TOPIC_ID not in (topic_id, self._topic_id) and topic_id != self._topic_id:
-            raise LogTruncated(f"the log does not have the position {fetch.position}: its topic was created again")
         self.asked_at = self._loop.time()
-        if leader != self._checked:
+        if leader != self._checked or self._is_interrupted:
             self._nearest.close()
-            connection = await self._connect(leader)
-            async with self._while_leading(connection):
-                await self._check_last_batch(connection, leader)
-            self._checked = leader
         elif self._nearest.is_chosen and (fetched := await self._nearest.fetch(fetch, leader.epoch)):
             return fetched
-        return await self._fetch_from_leader(await self._connect(leader), leader, fetch)
+        connection = await self._connect(leader)
+        try:
+            if leader != self._checked or self._is_interrupted:
+                async with self._while_leading(connection):
+                    await self._check_last_batch(connection, leader, fetch.position)
+                self._checked, self._is_interrupted = leader, False
+            return await self._fetch_from_leader(connection, leader, fetch)
+        except BrokerError as error:
+            self._partition.note_error(connection, error.code)
+            raise
 
     async def _fetch_from_leader(self, connection: BrokerConnection, leader: Leader, fetch: Fetch) -> Fetched:
         zone = self._nearest.wanted_zone
@@ -174,13 +149,14 @@ class FetchSource:
             self._leader_watch.end()
             self._stall_watch.end()
         if fetched.error_code == KafkaError.OFFSET_OUT_OF_RANGE:
-            connection = await self._connect(leader)
             async with self._while_leading(connection):
                 await self._check_range(connection, leader, fetch.position)
-        if fetched.error_code not in (0, KafkaError.INVALID_MSG):
+        if fetched.error_code:
             raise BrokerError(connection, fetched.error_code)
         if fetched.nearest_id != NO_BROKER:
             self._nearest.choose(fetched.nearest_id)
+        elif not fetched.data and 0 <= fetched.end < self._end_when_asked:
+            self._partition.note_error(connection, KafkaError.NOT_LEADER_FOR_PARTITION)
         return fetched
 
     def _while_leading(self, connection: BrokerConnection) -> AbstractAsyncContextManager[None]:
@@ -192,28 +168,53 @@ class FetchSource:
             if self._link is not None:
                 self._link.close()
             self._link = self._partition.brokers.create_link(leader.address)
-        if (connection := self._link.take_open()) is None:
+        if (connection := self._partition.take_open(self._link)) is None:
+            self._is_interrupted = True
             self._outage.note_wait()
-            async with self._partition.while_led_by(leader.address, after_seconds=SLOW_CONNECT_SECONDS):
-                connection = await self._link.connection()
+            connection = await self._partition.connect(self._link)
         self._outage.note_connection()
         return connection
 
-    async def _check_last_batch(self, connection: BrokerConnection, leader: Leader) -> None:
-        """Raise `LogTruncated` if the leader has lost `last_batch`. A broker without leader epochs can't tell."""
-        end, epoch = self.last_batch
-        if NO_EPOCH in (epoch, leader.epoch) or epoch == leader.epoch:
+    async def _check_last_batch(self, connection: BrokerConnection, leader: Leader, position: int) -> None:
+        """Raise `LogTruncated` if the leader has lost `last_batch`. A reader that has read nothing yet learns it."""
+        last = self.last_batch
+        if last.end == 0:
             return
-        if leader.epoch < epoch and self._doubts("epoch", FALLEN_EPOCH_SECONDS):
-            raise ConnectionError(f"the broker {connection} leads in the epoch {leader.epoch}, which has ended")
+        found = await self._fetch_last_batch(connection, leader, position)
+        if last.is_overwritten_by(found):
+            raise LogTruncated(f"the log does not have the position {last.end}: {connection} has other records there")
+        if found.epoch != last.epoch:
+            await self._check_epoch(connection, leader)
+        if not last.producer and NO_EPOCH < found.epoch <= leader.epoch:
+            self.last_batch = found
+
+    async def _fetch_last_batch(self, connection: BrokerConnection, leader: Leader, position: int) -> LastBatch:
+        """Return the leader's batch in the place of `last_batch`. It has no header if it is removed or damaged."""
+        end = self.last_batch.end
+        fetch = Fetch(end - 1, size_bytes=1, wait_seconds=0.0)  # The broker sends one whole batch (KIP-74).
+        fetched = await fetch_requests.send_fetch(connection, self._topic, fetch, epoch=leader.epoch, zone=None)
+        if fetched.error_code not in (0, KafkaError.OFFSET_OUT_OF_RANGE):
+            raise BrokerError(connection, fetched.error_code)
+        if (fetched.error_code or fetched.end < end) and await self._check_range(connection, leader, position) < end:
+            raise BrokerError(connection, KafkaError.OFFSET_NOT_AVAILABLE)
+        split = Split(fetched.data, fetch.position, fetched.end, ())
+        split.step()
+        is_found = split.last_at >= 0 and split.first_offset < end <= split.first_offset + split.read_header(0)[-1] + 1
+        return parse_last_batch(split.data, 0, end=end) if is_found else LastBatch(end)
+
+    async def _check_epoch(self, connection: BrokerConnection, leader: Leader) -> None:
+        """Raise `LogTruncated` if the epoch of `last_batch` ends too early (KIP-320), as far as the broker can tell."""
+        end, epoch = self.last_batch.end, self.last_batch.epoch
+        if NO_EPOCH in (epoch, leader.epoch):
+            return
         with suppress(RequestUnsupported):
             kept_end = await fetch_requests.find_epoch_end(connection, self._topic, epoch, current_epoch=leader.epoch)
             if kept_end < end:
                 lost = f"the records from offset {kept_end} on" if kept_end >= 0 else f"the leader epoch {epoch}"
                 raise LogTruncated(f"the log does not have the position {end}: the broker {connection} has lost {lost}")
 
-    async def _check_range(self, connection: BrokerConnection, leader: Leader, position: int) -> None:
-        """Raise `LogTruncated` if the log really lacks the position. A new leader names no end at first (KIP-207)."""
+    async def _check_range(self, connection: BrokerConnection, leader: Leader, position: int) -> int:
+        """Return the log's beginning. Raise `LogTruncated` if the log really lacks the position."""
 
         async def find(boundary: Boundary) -> int:
             try:
@@ -221,50 +222,29 @@ class FetchSource:
             except RequestFailed as error:
                 raise BrokerError(connection, error.code) from error
 
-        if (beginning := await find(Boundary.BEGINNING)) > position:
+        self._partition.check_beginning(beginning := await find(Boundary.BEGINNING))
+        if beginning > position:
             raise RecordsDeleted(position, beginning)
-        if 0 <= (end := await find(Boundary.HIGH_WATERMARK)) < position:
+        if 0 <= (end := await find(Boundary.HIGH_WATERMARK)) < position:  # A new leader names none at first (KIP-207).
             await self._partition.describe()
             if self._partition.leader == leader:
                 raise LogTruncated(f"the log does not have the position {position}: it ends at offset {end}")
-
-    def _doubts(self, subject: str, seconds: float) -> bool:
-        """Return True for `seconds` from the first call on, and have another broker asked."""
-        self._partition.brokers.prefer_another()
-        now = self._loop.time()
-        return now < self._doubted_since.setdefault(subject, now) + seconds
+        return beginning
 
     def _raise_if_final(self, error: ConnectionError | TopicError) -> None:
         if isinstance(error, BrokerError | TopicError) and error.code in DENIED:
             raise LogRefused(f"the log can't be read: {error}; {missing_acl('Read', 'the topic')}") from error
-        is_missing = isinstance(error, TopicError) and not self._doubts("topic", MISSING_TOPIC_SECONDS)
-        if is_missing or isinstance(error, RequestUnsupported):
+        if isinstance(error, TopicError) and error.other_id:
+            raise LogTruncated(f"the log does not have the position {self.last_batch.end}: {error}") from error
+        if isinstance(error, TopicError | RequestUnsupported):
             raise LogRefused(f"the log can't be read: {error}") from error
         if isinstance(error.__cause__, UnusableFile) and self._checked is None:
             raise LogUnavailable(f"the Kafka credentials can't be used: {error.__cause__}") from error
 
     async def _wait_after(self, error: ConnectionError | TopicError, *, has_leader: bool) -> None:
-        if isinstance(error, BrokerError) and error.code == KafkaError.FENCED_LEADER_EPOCH:
-            self._partition.brokers.prefer_another()
         self._counters.read_errors += not (isinstance(error, BrokerError) and error.code in _MOVED)
         self._outage.note_failure(str(error), is_total=isinstance(error, StepFailed) and not has_leader)
         await self._pause.wait()
-        if is_rejection(error):
-            await asyncio.sleep(LOGIN_PAUSE_SECONDS)
 
     def _describe_wait(self) -> str:
         return self._link.problem if self._link and self._partition.leader else self._partition.brokers.problem
-
-    def _watch_quiet(self, fetched: Fetched) -> None:
-        """Ask who leads if records are overdue. A leader that is cut off from its cluster still answers fetches."""
-        now = self._loop.time()
-        seconds = SLOW_ANSWER_SECONDS if 0 <= fetched.end < self._known_end() else QUIET_SECONDS
-        if fetched.data or self._quiet_metadata is not self._partition.metadata:
-            self._quiet_since, self._quiet_metadata = now, self._partition.metadata
-        elif now >= self._quiet_since + seconds and (self._lookup is None or self._lookup.done()):
-            self._quiet_since = now
-            self._lookup = asyncio.create_task(self._look_up_leader(), name="leader-lookup")
-
-    async def _look_up_leader(self) -> None:
-        with suppress(ConnectionError, TopicError):
-            await self._partition.describe()

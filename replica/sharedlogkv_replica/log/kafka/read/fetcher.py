@@ -8,11 +8,11 @@ from typing import Final, NamedTuple
 from sharedlogkv_replica.core.records import START, Position
 from sharedlogkv_replica.errors import LogTruncated
 from sharedlogkv_replica.log.counters import LogCounters
-from sharedlogkv_replica.log.kafka.errors import name_of_error
 from sharedlogkv_replica.log.kafka.read.fetch_codec import Fetch, Fetched
 from sharedlogkv_replica.log.kafka.read.fetch_requests import ANSWER_LIMIT_BYTES
 from sharedlogkv_replica.log.kafka.read.fetch_size import NEAR_FETCH_BYTES, choose_size
 from sharedlogkv_replica.log.kafka.read.fetch_source import FetchSource, RecordsDeleted
+from sharedlogkv_replica.log.kafka.read.last_batch import parse_last_batch
 from sharedlogkv_replica.log.kafka.read.split import Split
 from sharedlogkv_replica.log.own_batches import OwnBatches
 from sharedlogkv_replica.log.standby_pace import StandbyPace
@@ -84,7 +84,7 @@ class Fetcher:
             split = await self._fetch_confirmed()
             if not split.damage:
                 if split.end > split.start:
-                    self._source.note_batch(split.end, split.epoch)
+                    self._source.note_batch(parse_last_batch(split.data, split.last_at, end=split.end))
                 if split.end > start:
                     self._position, self._next_offset, self._is_after_skip = split.end, split.next_offset, False
                     return split
@@ -115,8 +115,6 @@ class Fetcher:
             split = Split(fetched.data, self._position, fetched.end, fetched.aborted)
             while split.step():  # noqa: ASYNC110 # other work runs between the steps
                 await asyncio.sleep(0)
-            if fetched.error_code:
-                split.damage = f"the broker answers {name_of_error(fetched.error_code)}"
             self._counters.read_errors += bool(split.later_damage)
             self._is_at_end = split.end >= fetched.stable_end
             if not (split.damage and split.is_cut and len(fetched.data) == size_bytes < ANSWER_LIMIT_BYTES // 2):
@@ -145,6 +143,7 @@ class Fetcher:
             self._size_bytes,
             received_bytes=len(fetched.data),
             seconds=now - began,
+            download_seconds=fetched.download_seconds,
             is_awaited=self._is_awaited(),
             is_throttled=is_throttled,
         )

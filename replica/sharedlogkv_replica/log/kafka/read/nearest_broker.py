@@ -13,8 +13,9 @@ import math
 from collections.abc import Callable
 from typing import Final
 
+from sharedlogkv.kafka.cluster.connection import BrokerConnection
 from sharedlogkv.kafka.cluster.link import Link
-from sharedlogkv.kafka.cluster.partition import Partition
+from sharedlogkv.kafka.cluster.partition import Partition, TopicError
 from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.kafka.read.fetch_codec import Fetch, Fetched
 from sharedlogkv_replica.log.kafka.read.fetch_requests import BrokerError, send_fetch
@@ -72,11 +73,12 @@ class NearestBroker:
         if link is None or self._opening is not None:
             return None
         described = self._partition.metadata.partitions.get(self._partition.number)
-        if not link.alive or (described and self._broker_id in set(described.replicas) - set(described.in_sync)):
+        connection = self._partition.take_open(link)
+        if connection is None or (described and self._broker_id in set(described.replicas) - set(described.in_sync)):
             self.leave()
             return None
         try:
-            return await self._fetch(link, fetch, epoch)
+            return await self._fetch(connection, fetch, epoch)
         except BrokerError:
             self.leave()  # The leader has changed, or this broker does not have the position yet.
         except ConnectionError:
@@ -105,15 +107,14 @@ class NearestBroker:
 
     async def _open(self, link: Link) -> None:
         try:
-            await link.connection()
-        except ConnectionError as error:
+            await self._partition.check(await link.connection())
+        except (ConnectionError, TopicError) as error:
             self._counters.read_errors += 1
             logger.warning("the broker in this zone is unreachable; another one is read", extra={"detail": str(error)})
             self.leave()
         self._opening = None
 
-    async def _fetch(self, link: Link, fetch: Fetch, epoch: int) -> Fetched:
-        connection = await link.connection()
+    async def _fetch(self, connection: BrokerConnection, fetch: Fetch, epoch: int) -> Fetched:
         began, known_end = self._loop.time(), self._known_end()
         self._stall_watch.begin(connection, fetch)
         try:
@@ -124,6 +125,6 @@ class NearestBroker:
             raise BrokerError(connection, fetched.error_code)
         is_behind = not fetched.data and (0 <= fetched.end < known_end or fetch.position < fetched.stable_end)
         self._behind_since = min(self._behind_since, began) if is_behind else math.inf
-        if self._loop.time() >= self._behind_since + link.latency.scale(STALL_SECONDS):
+        if self._loop.time() >= self._behind_since + connection.channel.latency.scale(STALL_SECONDS):
             abort_stalled(connection, fetch, f"the broker {connection} does not have the next records")
         return fetched

@@ -17,8 +17,9 @@ from sharedlogkv_replica.core.records import START, Batch, Position
 from sharedlogkv_replica.errors import LogUnavailable, ReplicaError
 from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.kafka.read.decode import Decoder
-from sharedlogkv_replica.log.kafka.read.fetch_source import FetchSource, LastBatch
+from sharedlogkv_replica.log.kafka.read.fetch_source import FetchSource
 from sharedlogkv_replica.log.kafka.read.fetcher import Fetcher, Skip
+from sharedlogkv_replica.log.kafka.read.last_batch import LastBatch
 from sharedlogkv_replica.log.kafka.read.split import Split
 from sharedlogkv_replica.log.own_batches import OwnBatches
 from sharedlogkv_replica.log.standby_pace import StandbyPace
@@ -68,7 +69,7 @@ class KafkaReader:
         self._position = start
         self._counters = counters
         self._replay_end = known_end() if start == START else START
-        self._source = FetchSource(partition, counters=counters, zone=zone, known_end=known_end)
+        self._source = FetchSource(partition, start, counters=counters, zone=zone, known_end=known_end)
         self._fetcher = Fetcher(
             self._source,
             start,
@@ -111,13 +112,13 @@ class KafkaReader:
                 await asyncio.gather(ahead, return_exceptions=True)
 
     def continue_after(self, earlier: "KafkaReader") -> None:
-        """Take the leader epoch of a reader that has read at least up to this reader's start. Call it before `batches`.
+        """Take the last batch of a reader that has read at least up to this reader's start. Call it before `batches`.
 
         A later start may belong to a later epoch. The earlier epoch would then look like a loss.
         """
-        end, epoch = earlier._source.last_batch
-        if START < self._position <= end:
-            self._source.last_batch = LastBatch(self._position, epoch)
+        last = earlier._source.last_batch
+        if START < self._position <= last.end:
+            self._source.last_batch = last if self._position == last.end else LastBatch(self._position, last.epoch)
 
     def stop(self) -> None:
         """End the reading soon, without an error."""

@@ -54,7 +54,7 @@ class Split:
         start: as given.
         bounds: for each batch with records to read, the index in `data` of its first byte and that after its last.
         end: the position after the last verified batch.
-        epoch: the leader epoch of this batch; -1 if it has none.
+        last_at: the index of this batch in `data`; -1 if there is none.
         first_offset: the unverified offset of the first batch.
         next_offset: the unverified offset of the batch after `end`; -1 if the data does not reach it.
         damage: why the first batch can't be used; empty if it can. Later damage comes first in the next fetch.
@@ -68,7 +68,7 @@ class Split:
         self.start: Final = start
         self.bounds: Final[list[int]] = []
         self.end = start
-        self.epoch = -1
+        self.last_at = -1
         self.damage = ""
         self.later_damage = ""
         self.damage_end = start + 1
@@ -79,7 +79,7 @@ class Split:
         self._aborting: Final[set[int]] = set()  # producer ids
         self._at = 0
         self._gap_at = -1  # the index of the last batch, if it follows a gap
-        self._before_gap = (0, start, -1)  # the number of bounds, the end and the epoch
+        self._before_gap = (0, start, -1)  # the number of bounds, `end` and `last_at`
         self.first_offset: Final = self._read_offset(0)
         self.next_offset = -1
 
@@ -111,7 +111,7 @@ class Split:
             is_whole = last_delta >= 0 and checksum == _compute_checksum(data[at + _CHECKED_FROM : after])
         elif 0 <= version < 2 and after - at >= _SMALLEST_OLD_BYTES:  # Its checksum stands in the epoch's place.
             is_whole = epoch & 0xFFFFFFFF == zlib.crc32(data[at + FORMAT_AT : after])
-            epoch, flags, last_delta = -1, 0, 0
+            flags, last_delta = 0, 0
         else:
             self.damage = "a batch has an unknown format"
             return False
@@ -125,7 +125,7 @@ class Split:
             return False
         is_hidden = flags & (_TRANSACTIONAL | _CONTROL) != 0 and self._is_hidden(after, flags, end)
         if end > self.end:
-            self.end, self.epoch = end, epoch
+            self.end, self.last_at = end, at
             if not is_hidden:
                 self.bounds.append(at)
                 self.bounds.append(after)
@@ -141,7 +141,7 @@ class Split:
             return False
         self._gap_at = -1
         if offset > self.end:
-            self._gap_at, self._before_gap = self._at, (len(self.bounds), self.end, self.epoch)
+            self._gap_at, self._before_gap = self._at, (len(self.bounds), self.end, self.last_at)
         return True
 
     def _is_hidden(self, after: int, flags: int, end: int) -> bool:
@@ -166,7 +166,7 @@ class Split:
             self.damage = "a batch is longer than the broker's answer"
 
     def _return_to_gap(self) -> None:
-        count, self.end, self.epoch = self._before_gap
+        count, self.end, self.last_at = self._before_gap
         del self.bounds[count:]
         self._at, self._gap_at = self._gap_at, -1
 
