@@ -150,6 +150,11 @@ class SharedLog(ABC):
         return ""
 
     @property
+    def read_problem(self) -> str:
+        """The reason why `read` waits before the end of a log that answers; otherwise empty."""
+        return ""
+
+    @property
     def broker_zone(self) -> str:
         """The zone of the broker that takes the appends, as of the last `identify`; empty if it is unknown."""
         return ""

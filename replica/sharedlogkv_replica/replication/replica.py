@@ -197,7 +197,7 @@ class Replica:
     @property
     def readiness(self) -> Readiness:
         """The readiness for data requests, with the reason."""
-        readiness, reason = self.state.readiness, self.follower.open_transaction.reason
+        readiness, reason = self.state.readiness, self.follower.open_transaction.reason or self.log.read_problem
         if self._is_stopping and readiness.ready:
             return _STOPPING
         return replace(readiness, message=f"{readiness.message}; {reason}") if reason else readiness

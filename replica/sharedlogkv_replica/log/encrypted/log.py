@@ -278,6 +278,11 @@ class EncryptedLog(SharedLog):
         return self._inner.echo_warning
 
     @property
+    def read_problem(self) -> str:
+        """See `SharedLog`."""
+        return self._inner.read_problem
+
+    @property
     def broker_zone(self) -> str:
         """See `SharedLog`."""
         return self._inner.broker_zone

@@ -185,6 +185,11 @@ class KafkaLog(SharedLog):
         return self.clock_warning if self._clock_check.is_echo else ""
 
     @property
+    def read_problem(self) -> str:
+        """See `SharedLog`."""
+        return self._reader.problem if self._reader else ""
+
+    @property
     def broker_zone(self) -> str:
         """See `SharedLog`."""
         return self._partition.metadata.find_leader_rack(PARTITION)

@@ -16,6 +16,7 @@ from tests.support.log.fetched_cluster import NEAR_ID
 from tests.support.log.record_batches import build_stored, seal
 from tests.support.log.routed_clusters import BOOTSTRAP, RoutedClusters, follow
 from tests.support.log.virtual_cluster import ADDRESSES, FIRST, SECOND, THIRD, now
+from tests.support.replica.app import build_replica
 from tests.support.virtual_time import in_virtual_time
 
 UNKNOWN = KafkaError.UNKNOWN_TOPIC_OR_PART
@@ -204,6 +205,20 @@ class TestAnswers:
             world.ours.brokers[0].fetch_code = 0
             await sleep(1)
         assert (seen.error, log.counters.read_records) == (None, 8)
+
+    @in_virtual_time
+    async def test_a_gap_at_the_end_is_named_and_not_skipped(self, world):
+        async with world.open_log() as log, follow(log) as seen:
+            await sleep(6)
+            world.ours.end += 1
+            await sleep(4)
+            assert not log.read_problem
+            await sleep(20)
+            assert (seen.position, "no record from offset 3 on" in log.read_problem) == (3, True)
+            assert log.read_problem in build_replica(log).readiness.message
+            world.ours.append()
+            await sleep(1)
+            assert (seen.position, log.read_problem) == (5, "")
 
     @in_virtual_time
     async def test_slow_storage_does_not_make_fetches_smaller(self, world):

@@ -33,6 +33,10 @@ DAMAGE_ATTEMPTS: Final = 3
 """The fewest attempts, however long they take."""
 DAMAGE_PAUSE_SECONDS: Final = 0.2
 
+GAP_SECONDS: Final = 5.0
+"""Time after which empty answers before the log's end are reported. They are never skipped: compaction may have removed
+the last batch, but tiered storage gives the same answers while it is slow."""
+
 
 class Skip(NamedTuple):
     """The offsets from `start` to below `end` are left out."""
@@ -67,6 +71,17 @@ class Fetcher:
         self._is_at_end = False
         self._next_offset = -1  # of the next batch, as the last fetch has shown it
         self._is_after_skip = False
+        self._gap_since = math.inf
+
+    @property
+    def problem(self) -> str:
+        """See `SharedLog.read_problem`."""
+        if self._loop.time() < self._gap_since + GAP_SECONDS:
+            return ""
+        return (
+            f"the broker sends no record from offset {self._position} on, although the log ends later; either its "
+            "storage is slow, or compaction has removed the last records, which any new record in the topic cures"
+        )
 
     @property
     def is_at_end(self) -> bool:
@@ -136,6 +151,8 @@ class Fetcher:
                     raise LogTruncated(str(error)) from error
                 self._position = error.beginning
         began, now, is_throttled = self._source.asked_at, self._loop.time(), fetched.pause_seconds > 0
+        is_gap = not fetched.data and not is_throttled and self._position < fetched.stable_end
+        self._gap_since = min(self._gap_since, now) if is_gap else math.inf
         if is_throttled:
             self._counters.quota_throttled_reads += 1
             self._paused_until = now + min(fetched.pause_seconds, LONGEST_PAUSE_SECONDS)

@@ -84,6 +84,11 @@ class KafkaReader:
         self._turn_batches = 0
         self._is_stopped = False
 
+    @property
+    def problem(self) -> str:
+        """See `SharedLog.read_problem`."""
+        return self._fetcher.problem
+
     async def batches(self) -> AsyncGenerator[Batch, None]:
         """Yield batches until `stop`.
 
