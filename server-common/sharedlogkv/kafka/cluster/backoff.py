@@ -14,6 +14,10 @@ from sharedlogkv.kafka.cluster.handshake import is_rejection
 from sharedlogkv.network.steps import StepFailed
 
 ATTEMPTS_PER_SECOND: Final = 4.5
+RESTART_SECONDS: Final = 9.0
+RESTART_ATTEMPTS_PER_SECOND: Final = 12.0
+"""The rate is higher for the time of a broker's restart, so that its return is noticed at once."""
+
 FREE_FAILURES: Final = 2
 """These get no pause, because the next attempt begins with another IP address of the name."""
 
@@ -62,8 +66,8 @@ class Backoff:
 
     def _pause(self, outage: _Outage) -> None:
         now = asyncio.get_running_loop().time()
-        longest_seconds = len(self._outages) / ATTEMPTS_PER_SECOND
-        seconds = min(now - outage.began, longest_seconds) if outage.failures > FREE_FAILURES else 0.0
+        rate = RESTART_ATTEMPTS_PER_SECOND if now < outage.began + RESTART_SECONDS else ATTEMPTS_PER_SECOND
+        seconds = min(now - outage.began, len(self._outages) / rate) if outage.failures > FREE_FAILURES else 0.0
         if is_rejection(outage.error):
             seconds = max(seconds, REFUSAL_SECONDS)
         outage.paused_until = now + seconds * random.uniform(1.0, 1.25)

@@ -38,7 +38,7 @@ async def test_the_rate_does_not_depend_on_the_number_of_brokers(count):
 @in_virtual_time
 async def test_pauses_grow_and_are_random():
     pauses = [round(late - early, 2) for early, late in itertools.pairwise(await fail(Backoff(), [FIRST], 20))]
-    assert max(pauses[:3]) < 0.1 < min(pauses[6:]) < max(pauses[6:]) < 0.3
+    assert max(pauses[:3]) < max(pauses[:50]) < 0.15 < min(pauses[-40:]) < max(pauses[-40:]) < 0.3
 
 
 @in_virtual_time

@@ -229,6 +229,15 @@ class TestAnswers:
             await sleep(7)
         assert reading.position == 32
 
+    @in_virtual_time
+    async def test_a_narrow_link_makes_fetches_smaller(self, world):
+        for _ in range(29):
+            world.ours.append(1, bytes(100_000))
+        world.ours.bytes_per_second = 300_000
+        async with world.ours.read() as reading:
+            await sleep(6)
+        assert reading.position == 3 + 10 + 5
+
 
 class TestOldDisk:
     """A cluster that starts again from an earlier state."""
@@ -257,6 +266,16 @@ class TestOldDisk:
             await log.open()
             async with follow(log, 6) as seen:
                 assert (seen.error, seen.position) == (None, 9)
+
+    @in_virtual_time
+    async def test_a_restart_between_two_fetches_is_noticed(self, world):
+        async with world.ours.read(apply_seconds=2) as reading:
+            await sleep(1)
+            world.ours.cut_connections()
+            world.ours.end, world.ours.stored = 0, []
+            world.ours.append(5)
+            await sleep(2)
+        assert (type(reading.error), reading.position) == (LogTruncated, 3)
 
     @in_virtual_time
     async def test_a_lower_epoch_with_all_records_is_followed(self, world):
@@ -296,7 +315,7 @@ class TestPauses:
     @in_virtual_time
     async def test_a_broker_that_hangs_up_after_each_login_gets_pauses(self, world):
         async with world.open_log() as log, follow(log):
-            for _ in range(1000):
+            for _ in range(1500):
                 world.ours.cut_connections()
                 await sleep(0.01)
         assert sum(time > now() - 5 for time in world.attempt_times) <= 40
