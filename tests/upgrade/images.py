@@ -30,6 +30,8 @@ if __name__ == "__main__":
             Path(folder, "Dockerfile").write_text(DOCKERFILE)
             for package in release.unpack().glob("*/sharedlogkv*/__init__.py"):
                 shutil.copytree(package.parent, Path(folder, "release", package.parent.name))
+            if (common := release.unpack() / "server-common").exists():
+                shutil.copytree(common, Path(folder, "release"), dirs_exist_ok=True)
             if release.former_dependencies:
                 install = ("install", "--quiet", "--no-deps", "--no-compile", f"--target={folder}/release")
                 subprocess.run([sys.executable, "-m", "pip", *install, *release.former_dependencies], check=True)

@@ -58,8 +58,8 @@ class Release:
 
     def replica_program(self):
         """Return the words that start the release's replica, with today's dependencies."""
-        folder = self.unpack()
-        return ("env", f"PYTHONPATH={folder}/replica:{folder}/client", sys.executable, "-m", "sharedlogkv_replica")
+        path = ":".join(str(self.unpack() / folder) for folder in ("replica", "client", "server-common"))
+        return ("env", f"PYTHONPATH={path}", sys.executable, "-m", "sharedlogkv_replica")
 
     @property
     def image(self):
@@ -69,12 +69,15 @@ class Release:
 
 RELEASE_0_2 = Release("563ddf4", has_digests=False, saves_spec=False, former_dependencies=("croniter==8.0.1",))
 RELEASE_0_3 = Release("caae855")
+RELEASE_0_4 = Release("b905986")
 RELEASES = (
     Release("b693092", has_revisions=False, has_etcd_api=False, has_digests=False, saves_spec=False),
     Release("a98a1b3", has_etcd_api=False, has_digests=False, saves_spec=False),
     RELEASE_0_2,
     RELEASE_0_3,
+    RELEASE_0_4,
 )
+WITHOUT_ENCRYPTION = RELEASES[: RELEASES.index(RELEASE_0_4)]
 EARLY_STATES = (Release("45c029e", has_etcd_api=False, has_digests=False, saves_spec=False),)
 """Commits between two releases that already had the version and the formats of the later one. Only their replicas are
 tested."""

@@ -1,6 +1,6 @@
-"""Earlier releases on an encrypted topic.
+"""The releases without encryption on an encrypted topic.
 
-No record stops b693092 from serving an empty store, or a98a1b3 in the write mode `ReadOnly`. Like all earlier releases,
+No record stops b693092 from serving an empty store, or a98a1b3 in the write mode `ReadOnly`. Like all these releases,
 they end at once if they get the options of encryption.
 """
 
@@ -11,7 +11,7 @@ import pytest
 from tests.support.log.encrypted import write_keys
 from tests.support.replica.client import ReplicaClient
 from tests.support.waiting import wait_until
-from tests.upgrade.releases import RELEASES, each_release, each_release_without_revisions, for_each
+from tests.upgrade.releases import WITHOUT_ENCRYPTION, each_release_without_revisions, for_each
 from tests.upgrade.stored_data import HTTP_PORT, serving, started
 
 
@@ -46,12 +46,12 @@ def try_release(kafka_cluster, options):
 
 
 @pytest.mark.parametrize("mode", ["Leader", "Leaderless"])
-@for_each(RELEASES[1:], slow=RELEASES[:-1])
+@for_each(WITHOUT_ENCRYPTION[1:], slow=WITHOUT_ENCRYPTION)
 def test_a_release_that_knows_owners_neither_serves_nor_writes(try_release, release, mode):
     assert try_release(release, mode) == (503, 503)
 
 
-@for_each(RELEASES[2:], slow=RELEASES[:-1])
+@for_each(WITHOUT_ENCRYPTION[2:], slow=WITHOUT_ENCRYPTION)
 def test_a_read_only_release_that_knows_restores_serves_nothing(try_release, release):
     assert try_release(release, "ReadOnly")[0] == 503
 
@@ -61,7 +61,7 @@ def test_the_first_release_elects_no_leader(try_release, release):
     assert try_release(release, "Leader")[1] == 503
 
 
-@each_release
+@for_each(WITHOUT_ENCRYPTION, slow=WITHOUT_ENCRYPTION)
 def test_a_release_ends_if_it_gets_the_options(release, options):
     command = [*release.replica_program(), "--log=memory:", "--host=127.0.0.1", *options]
     ended = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)

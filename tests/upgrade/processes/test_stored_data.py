@@ -8,8 +8,9 @@ import pytest
 from tests.support.replica.access import ADMIN, build_user
 from tests.support.replica.client import ReplicaClient, key_path
 from tests.support.waiting import wait_until
-from tests.upgrade.releases import RELEASES, each_release, each_release_without_tenants
+from tests.upgrade.releases import RELEASES, each_release, each_release_without_tenants, for_each
 from tests.upgrade.stored_data import HTTP_PORT, MODES, VALUES, describe, load_topic, read_sample, serving, write_store
+from tools.commands import run
 
 each_mode = pytest.mark.parametrize("mode", MODES)
 each_sample = pytest.mark.parametrize("release", RELEASES, ids=str)
@@ -52,6 +53,16 @@ def check_store(release, log, mode, stored, *, token):
         written = client.put(b"new", b"1")
         assert int(written.headers["etag"].strip('"')) > max(item["version"] for item in stored["items"])
         assert client.get(b"new", token=written.token).body == b"1"
+
+
+@for_each(RELEASES[-1:])
+def test_the_replica_of_the_release_imports_none_of_todays_modules(release):
+    script = (
+        "import sys, sharedlogkv_replica.log.kafka.log;"
+        "print(*(module.__file__ for name, module in sys.modules.items() if name.startswith('sharedlogkv')), sep='\\n')"
+    )
+    files = run(*release.replica_program()[:-2], "-c", script).splitlines()
+    assert {file.startswith(str(release.unpack())) for file in files} == {True}, files
 
 
 @each_mode
