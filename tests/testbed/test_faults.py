@@ -115,6 +115,25 @@ def test_a_drop_stops_the_packets_of_one_direction_alone(bed: Bed) -> None:
         assert broker.recv(9) == b"healed"
 
 
+def test_a_redirect_breaks_connections_and_its_own_connections_outlast_it(bed: Bed) -> None:
+    def connect() -> socket.socket:
+        return network.call_in(bed.instance, "client", lambda: socket.create_connection(("198.18.0.21", 9092), 10))
+
+    with network.call_in(bed.instance, "cp", lambda: socket.create_server(("", 9092))) as server, connect() as earlier:
+        server.settimeout(10)
+        bed.fault("redirect-end", "client")  # it must not hinder a later redirect
+        bed.fault("redirect", "client", "kafka1", "cp")
+        with pytest.raises(ConnectionAbortedError):
+            earlier.recv(1)
+        with connect() as redirected, server.accept()[0] as accepted:
+            bed.fault("redirect-end", "client")
+            accepted.sendall(b"wrong")
+            assert redirected.recv(9) == b"wrong"
+            port = redirected.getsockname()[1]
+            assert any(f"sport={port} " in each for each in network.list_redirected(bed.instance, "client"))
+    connect().close()
+
+
 def open_udp_socket() -> socket.socket:
     opened = socket.socket(type=socket.SOCK_DGRAM)
     opened.bind(("", UDP_PORT))

@@ -75,6 +75,11 @@ def _heal(hosts: Hosts, names: list[str]) -> None:
     network.heal(hosts.instance, _known(hosts, names[0]) if names else None)
 
 
+def _redirect(hosts: Hosts, names: list[str]) -> None:
+    address, target = (hosts.state.hosts[_known(hosts, name)].address for name in names[1:])
+    network.redirect(hosts.instance, _known(hosts, names[0]), address=address, target=target)
+
+
 def _start_node(hosts: Hosts, arguments: list[str]) -> None:
     if hosts.state.hosts[_known(hosts, _node(arguments))].init.alive():
         raise TestbedError(f"{_node(arguments)} runs; pull its plug first, with node-kill")
@@ -161,6 +166,12 @@ FAULTS: dict[str, Fault] = {
     "cut": Fault("HOST HOST", "no packet between two hosts (cp, client, nodeN, kafkaN, hostN)", _cut),
     "drop": Fault("HOST HOST", "no packet from the first host to the second one", _drop),
     "heal": Fault("[HOST]", "undo partitions, cuts and drops: those of one host, or all", _heal),
+    "redirect": Fault("HOST HOST HOST", "the first host finds the third at port 9092 of the second", _redirect),
+    "redirect-end": Fault(
+        "HOST",
+        "undo the redirects of a host; its open connections stay at the wrong host",
+        lambda hosts, arguments: network.end_redirects(hosts.instance, _known(hosts, arguments[0])),
+    ),
     "proc-kill": Fault(
         "PROCESS", "SIGKILL a process that `status` lists, such as kubelet-node1", _signal(_process, _KILL)
     ),

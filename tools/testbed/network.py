@@ -8,6 +8,7 @@ import contextlib
 import ctypes
 import json
 import os
+import re
 import threading
 from collections.abc import Callable, Iterable
 from pathlib import Path
@@ -25,6 +26,10 @@ _CUTS = """table bridge cuts {
   chain forward { type filter hook forward priority 0; ether type ip iifname . oifname @pairs drop; }
 }"""
 """ARP passes. Otherwise a cut of one direction would soon stop the other one, too."""
+
+_REDIRECTS = """table ip redirects {
+  chain output { type nat hook output priority -100; }
+}"""
 
 T = TypeVar("T")
 
@@ -149,6 +154,26 @@ def heal(instance: Instance, host: str | None = None) -> None:
     pairs = [f"{a} . {b}" for a, b in _cut_pairs(instance) if host in (a, b)]
     if pairs:
         _nft(instance, f"delete element bridge cuts pairs {{ {', '.join(pairs)} }}")
+
+
+def redirect(instance: Instance, host: str, *, address: str, target: str) -> None:
+    """Breaks a host's connections to Kafka's plain port at an IP address, and leads new ones to the IP `target`."""
+    rule = f"add rule ip redirects output ip daddr {address} tcp dport {layout.KAFKA_PORT} dnat to {target}"
+    run(*enter(instance, host), "nft", "-f", "-", stdin=f"{_REDIRECTS}\n{rule}\n")
+    run(*enter(instance, host), "ss", "--kill", "--tcp", "--numeric", "dst", f"{address}:{layout.KAFKA_PORT}")
+
+
+def end_redirects(instance: Instance, host: str) -> None:
+    """Lets new connections of a host reach their own address. Redirected ones stay at their target."""
+    # The kernel tracks and translates connections only while some rule needs that. So one rule without an effect stays.
+    rules = "flush chain ip redirects output\nadd rule ip redirects output ct state new continue"
+    run(*enter(instance, host), "nft", "-f", "-", stdin=f"{_REDIRECTS}\n{rules}\n")
+
+
+def list_redirected(instance: Instance, host: str) -> set[str]:
+    """Returns the addresses and ports of a host's recent connections that were redirected and accepted."""
+    listed = run(*enter(instance, host), "conntrack", "--dump", "--dst-nat")
+    return set(re.findall(r"(src=.*) \[ASSURED\]", listed))
 
 
 def _cut_pairs(instance: Instance) -> list[tuple[str, str]]:
