@@ -3,7 +3,7 @@
     python -m tests.chaos prepare                            build the checkers and the clock library (needs Go, gcc)
     python -m tests.chaos run --seconds 1800                 run all nemeses in rounds for half an hour
     python -m tests.chaos run --seed 7 --nemesis race        run one nemesis once, with the requests of seed 7
-    python -m tests.chaos run --beside a98a1b3               with replicas of an earlier release among the others
+    python -m tests.chaos run --beside b905986               with replicas of an earlier release among the others
     python -m tests.chaos run --encrypted                    on an encrypted topic; each restart switches the key
     python -m tests.chaos check FOLDER/history.jsonl         check a recorded history again
 
@@ -14,6 +14,7 @@ A run leaves these files in build/chaos/MODE-SEED/, beside the output of each re
 
 | file | content |
 |---|---|
+| `breaches.txt` | all breaches; the output shows only the first ones |
 | `history.jsonl` | the requests to single keys; a key that is not linearizable also gets a drawing for a browser |
 | `observations.json` | the transactions, lists, lease requests and watch lines |
 | `etcd/GROUP/` | the validator's input for one group of keys, `validator.log`, and after a failure `history.html` |
@@ -39,6 +40,7 @@ from tests.chaos.lost_writes.nemeses import LOSS_NEMESES, choose_losses
 from tests.chaos.lost_writes.run import run_losses
 from tests.chaos.nemeses.table import NEMESES
 from tests.chaos.nemesis_runner import Report
+from tests.chaos.releases import name_releases
 from tests.chaos.robustness import validator
 from tests.chaos.run import Options, choose, run
 from tests.upgrade.releases import Release
@@ -66,7 +68,9 @@ def _prepare(options: argparse.Namespace) -> int:
 def _check(options: argparse.Namespace) -> int:
     verdict = linearizability.check_linearizability(options.history)
     validation = validator.validate(sorted(options.history.parent.glob(f"{validator.FOLDER_NAME}/*")))
-    return _tell([*verdict.failures, *validation.failures, *check_answers(operations(read(options.history)))])
+    events = read(options.history)
+    answers = name_releases(check_answers(operations(events), events), events)
+    return _tell([*verdict.failures, *validation.failures, *answers])
 
 
 def _run(options: argparse.Namespace) -> int:
@@ -102,6 +106,7 @@ def _run(options: argparse.Namespace) -> int:
         return 2
 
     def finish(report: Report) -> int:
+        (report.folder / "breaches.txt").write_text("".join(f"{breach}\n" for breach in report.breaches))
         say(f"seed {seed}; history, drawings and output of the replicas are in {report.folder}")
         return conclude(report, say=say)
 

@@ -14,10 +14,14 @@ from dataclasses import dataclass, field
 from itertools import accumulate
 from typing import Final
 
-from tests.chaos.history import Operation, acknowledged
+from tests.chaos.history import Event, Note, Operation, acknowledged
 
 CLOCK_SLACK_NS: Final = 250_000_000
 """Longest time from a record's timestamp in the log until the client gets the acknowledgement, on a busy machine."""
+
+OUTDATED_END_BEGINS: Final = "  a former leader of the partition may now report an outdated end"
+OUTDATED_END_IS_OVER: Final = "  the replicas must now know the partition's new leader"
+"""Between these two notes, a `bounded` read may miss the writes since the first note (docs/concepts.md)."""
 
 
 @dataclass(slots=True)
@@ -53,9 +57,12 @@ class _Timeline:
         return self._highest[bisect_left(self._times, at)]
 
 
-def check_answers(history: Sequence[Operation]) -> list[str]:
-    """Return each broken promise as text. `history` must be in the order of the invocations."""
-    return [*_check_values(history), *_check_tokens(history)]
+def check_answers(history: Sequence[Operation], events: Iterable[Event] = ()) -> list[str]:
+    """Return each broken promise as text. `history` must be in the order of the invocations. `events` has the notes."""
+    notes = [event for event in events if isinstance(event, Note)]
+    begins = [note.at for note in notes if note.text == OUTDATED_END_BEGINS]
+    ends = [note.at for note in notes if note.text == OUTDATED_END_IS_OVER]
+    return [*_check_values(history), *_check_tokens(history, list(zip(begins, ends, strict=False)))]
 
 
 def _check_values(history: Sequence[Operation]) -> Iterator[str]:
@@ -80,7 +87,7 @@ def _check_values(history: Sequence[Operation]) -> Iterator[str]:
             yield f"{_name(op)}: version {end.version} is {other!r} and {value!r}"
 
 
-def _check_tokens(history: Sequence[Operation]) -> Iterator[str]:
+def _check_tokens(history: Sequence[Operation], outdated_ends: Sequence[tuple[int, int]]) -> Iterator[str]:
     keys = _gather(history)
     written = _Timeline((op.end.at, version) for version, op in acknowledged(history) if op.end)
     shown = _Timeline((op.end.at, op.end.token) for op in history if op.end and op.end.token is not None)
@@ -94,9 +101,10 @@ def _check_tokens(history: Sequence[Operation]) -> Iterator[str]:
             continue
         if invocation.token is not None and end.token < invocation.token:
             yield f"{_name(op)}: the answer's token {end.token} is older than the one sent"
+        current_at = next((begin for begin, over in outdated_ends if begin <= invocation.at < over), invocation.at)
         floor_ns = {
             "linearizable": invocation.at,
-            "bounded": invocation.at - (invocation.max_lag_ms or 0) * 10**6 - CLOCK_SLACK_NS,
+            "bounded": current_at - (invocation.max_lag_ms or 0) * 10**6 - CLOCK_SLACK_NS,
         }
         if invocation.level in floor_ns and end.token < (floor := written.highest_before(floor_ns[invocation.level])):
             yield f"{_name(op)}: its token {end.token} lacks {floor}, which was acknowledged before"

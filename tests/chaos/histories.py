@@ -1,6 +1,6 @@
 """Builds histories for the tests of the checks. Each call comes later than the one before."""
 
-from tests.chaos.history import ConditionKind, End, Event, Invocation, Kind, Level
+from tests.chaos.history import ConditionKind, End, Event, Invocation, Kind, Level, Note
 
 
 class Script:
@@ -97,6 +97,10 @@ class Script:
     ) -> None:
         """Add an answered read."""
         self.ok(self.begin(client, "get", key, level=level, token=sent), version, value, token=token)
+
+    def note(self, text: str) -> None:
+        """Add an action of the nemesis."""
+        self.events.append(Note(at=self._tick(), text=text))
 
     def wait(self, *, seconds: float) -> None:
         """Let time pass before the next event."""

@@ -13,7 +13,7 @@ from operator import itemgetter
 from pathlib import Path
 
 from tests.chaos.nemeses.table import Nemesis
-from tests.chaos.releases import mix_releases
+from tests.chaos.releases import describe_mix, mix_releases
 from tests.chaos.scene import NoEffect, Scene
 
 
@@ -73,12 +73,15 @@ async def run_nemeses(scene: Scene, nemeses: Iterable[Nemesis], report: Report, 
         scene.say(f"== {nemesis.name}")
         if is_mixed:
             await mix_releases(scene, earlier=0 if nemesis.needs_present_release else scene.chance.choice((1, 2)))
-        mark = scene.recorder.mark
+        mark, known = scene.recorder.mark, len(report.breaches)
         try:
             evidence = await _act(scene, nemesis)
         except NoEffect as error:
             report.breaches.append(f"{nemesis.name} had no effect: {error}")
             return
+        finally:
+            if is_mixed:
+                report.breaches[known:] = [f"{breach} [{describe_mix(scene)}]" for breach in report.breaches[known:]]
         report.facts.append(f"{nemesis.name}: {evidence}")
         report.outages[nemesis.name] = max(report.outages.get(nemesis.name, 0.0), scene.longest_outage(mark))
         acted += 1

@@ -27,6 +27,7 @@ from tests.chaos.nemeses.table import NEMESES, Nemesis
 from tests.chaos.nemesis_runner import Report, order, run_nemeses
 from tests.chaos.planned_requests import ABILITIES
 from tests.chaos.recreation import recreate_the_log
+from tests.chaos.releases import name_releases
 from tests.chaos.replicas import ETCD_PORT, Replica, Setting
 from tests.chaos.robustness.judge import Judgement, judge
 from tests.chaos.robustness.observations import Observations
@@ -152,8 +153,9 @@ async def run(options: Options) -> Report:
         recorder.flush()
         history = operations(recorder.events)
         report.breaches += (
-            shared.unexpected_answers + check_maps(maps) + _check_history(history, maps[fresh.name], report)
+            shared.unexpected_answers + check_maps(maps) + _check_history(scene, history, maps[fresh.name], report)
         )
+        report.breaches[:] = name_releases(report.breaches, recorder.events)
         report.breaches += check_no_loss_reported({replica.name: replica.status() for replica in replicas})
         _check_digests(scene, report)
         await asyncio.to_thread(_check_log, scene, history, report)
@@ -228,14 +230,14 @@ def _maps(scene: Scene) -> dict[str, Map]:
     return {replica.name: replica.items() for replica in replicas}
 
 
-def _check_history(history: Sequence[Operation], final: Map, report: Report) -> list[str]:
+def _check_history(scene: Scene, history: Sequence[Operation], final: Map, report: Report) -> list[str]:
     verdict = check_linearizability(report.folder / "history.jsonl")
     outcomes = [op.outcome for op in history]
     report.facts.append(
         f"{len(history)} operations ({outcomes.count('ok')} answered, {outcomes.count('fail')} failed, "
         f"{outcomes.count('info')} in doubt); {verdict.operations} checked for linearizability, on {verdict.keys} keys"
     )
-    return [*verdict.failures, *check_answers(history), *check_nothing_lost(history, final)]
+    return [*verdict.failures, *check_answers(history, scene.recorder.events), *check_nothing_lost(history, final)]
 
 
 def _check_log(scene: Scene, history: Sequence[Operation], report: Report) -> None:

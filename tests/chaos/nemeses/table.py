@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
-from tests.chaos.nemeses import brokers, clocks, log, network, processes, producer_ids, resources, starts
+from tests.chaos.nemeses import brokers, clocks, log, network, processes, producer_ids, resources, starts, wrong_brokers
 from tests.chaos.scene import Scene
 
 LEADER: Final = frozenset({WriteMode.LEADER})
@@ -60,6 +60,9 @@ _TABLE: Final = (
     Nemesis("pause-partition-leader", brokers.pause_partition_leader, in_short_run=False),
     Nemesis("kill-two-brokers", brokers.kill_two_brokers),
     Nemesis("kill-transaction-coordinator", brokers.kill_transaction_coordinator, LEADER),
+    Nemesis("swapped-addresses", wrong_brokers.swap_addresses, in_short_run=False),
+    Nemesis("swapped-addresses-other-cluster", wrong_brokers.swap_address_with_other_cluster, in_short_run=False),
+    Nemesis("broker-without-controller", wrong_brokers.cut_broker_from_controller, in_short_run=False),
     Nemesis("exhaust-epochs", producer_ids.exhaust_epochs, LEADER, in_short_run=False),
     Nemesis("expire-producer-ids", producer_ids.expire_producer_ids, LEADER, in_short_run=False),
     Nemesis(

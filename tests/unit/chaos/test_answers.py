@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 import pytest
 
-from tests.chaos.answers import check_answers
+from tests.chaos.answers import OUTDATED_END_BEGINS, OUTDATED_END_IS_OVER, check_answers
 from tests.chaos.histories import Script
 from tests.chaos.history import operations
 
@@ -12,7 +12,7 @@ from tests.chaos.history import operations
 def breaches(story: Callable[[Script], None]) -> list[str]:
     script = Script()
     story(script)
-    return check_answers(operations(script.events))
+    return check_answers(operations(script.events), script.events)
 
 
 def test_a_session_that_sees_what_it_wrote_passes() -> None:
@@ -50,6 +50,23 @@ def test_a_bounded_read_may_lack_only_writes_younger_than_its_bound() -> None:
     found = breaches(story)
     assert len(found) == 1
     assert "lacks 2" in found[0]
+
+
+def test_an_outdated_end_excuses_only_bounded_reads_and_only_the_writes_of_its_time() -> None:
+    def story(script: Script) -> None:
+        script.put(1, "k", "a", 1)
+        script.put(1, "k", "b", 2)
+        script.wait(seconds=2)
+        script.note(OUTDATED_END_BEGINS)
+        script.put(1, "k", "c", 3)
+        script.wait(seconds=2)
+        script.get(2, "k", 2, "b", level="bounded")
+        script.get(3, "k", 1, "a", level="bounded")
+        script.get(4, "k", 2, "b", level="linearizable")
+        script.note(OUTDATED_END_IS_OVER)
+        script.get(5, "k", 2, "b", level="bounded")
+
+    assert [breach.partition("by client ")[2][0] for breach in breaches(story)] == ["3", "4", "5"]
 
 
 def old_token(script: Script) -> None:
