@@ -102,6 +102,6 @@ def test_a_short_tail_needs_no_person_and_its_changes_are_counted(has_leader):
         rest = case.cut(end)
         finding, prefix = case.audit()
         lost_ms = [time_ms for batch_end, time_ms in case.changes if batch_end > end]
-        assert (prefix.position, prefix.lost.number) == (end, len(lost_ms)), seed
+        assert (prefix.position, prefix.lost.changes) == (end, len(lost_ms)), seed
         assert finding.is_loss == (rest != case.states[-1][3] and lost_ms[0] < case.now_ms - MINUTE_MS), seed
         assert lost_ms or prefix.equals_map(case.revisions), seed

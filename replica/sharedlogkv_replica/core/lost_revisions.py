@@ -115,19 +115,19 @@ class LostRevisions:
         return self.audited if self.audited.revision >= self.skipped_to else _NO_LOSS
 
     @property
-    def known(self) -> LossReport:
+    def _known(self) -> LossReport:
         """All that the log and this replica's audit tell of the pending loss."""
         return _merge(self._reported, self._unskipped_audit)
 
     @property
     def changes(self) -> int:
         """At least so many changes are gone with the pending loss, or else with the last one."""
-        return self.known.changes if self.pending or not self.skip else max(self.skip.changes, self.audited.changes)
+        return self._known.changes if self.pending or not self.skip else max(self.skip.changes, self.audited.changes)
 
     def build_skip(self, revision: Revision, *, gap: tuple[int, int], now_ms: int) -> RevisionSkip:
         """Return the skip to `revision`. `gap` has the store's revisions before and after the skip."""
-        gaps = (*self._gaps, (min(gap[0], self.known.kept_revision), gap[1]))
-        return RevisionSkip(revision, now_ms, self.known.changes, gaps[-KEPT_GAPS:])
+        gaps = (*self._gaps, (min(gap[0], self._known.kept_revision), gap[1]))
+        return RevisionSkip(revision, now_ms, self._known.changes, gaps[-KEPT_GAPS:])
 
     def is_lost(self, revision: int) -> bool:
         """Return whether the log says that it has lost the state at this revision."""
@@ -148,7 +148,7 @@ class LostRevisions:
         self._highest_lost = max(self._highest_lost, revision)
 
     def apply(self, record: LossReport | RevisionSkip, *, kept_revision: int) -> None:
-        """Apply a record of the log. A loss that it reports begins above `kept_revision` at the latest."""
+        """Apply a record of the log. `kept_revision` is an upper bound for this field of a report."""
         if record.revision < self.skipped_to:
             return
         if isinstance(record, LossReport):

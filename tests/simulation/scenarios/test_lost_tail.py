@@ -401,7 +401,7 @@ async def test_an_old_disk_brings_no_deleted_key_back(store):
     await write(store, "other")
     await start_from_old_disk(store, None)
     await assert_kept(store.replicas, 404)
-    assert "at least 1 " in await message(store.replicas[0], "LogDamaged")
+    assert "at least 1)" in await message(store.replicas[0], "LogDamaged")
 
 
 @in_modes()

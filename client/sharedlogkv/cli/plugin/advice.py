@@ -44,7 +44,7 @@ _LOSSES: Final = {
         "loss only if no pod has the keys."
     ),
     "LogDamaged": Step(
-        "Records are missing. If a broker has an intact copy, let it lead the partition. Accept the loss only if no "
+        "Records are missing. Bring back the current disk, or let a broker with an intact copy lead. Accept the loss only if no "
         "pod has the keys."
     ),
     "EncryptionKeyMissing": Step("Put the key into the Secret. If it is lost, name a new key, and rescue the store."),

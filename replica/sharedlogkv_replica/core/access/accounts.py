@@ -296,7 +296,7 @@ class Accounts:
             self.kept_copies.append(copy)
 
     def clear(self) -> AccountChanges:
-        """Forget all records, after `keep_copy`."""
+        """Keep a copy, and then forget all records."""
         self.keep_copy()
         self.is_loaded, self.is_complete, self._is_doubt_logged, self._skips = False, True, False, ()
         self.state_offset = self.trusted_from = NO_OFFSET

@@ -27,7 +27,7 @@ class Finding(enum.Enum):
 
     CONFIRMED = "the log gives this map"
     REFUTED = "the log is whole, and gives another map"
-    NO_LOSS = "nothing speaks against the log"
+    NO_LOSS = "the log lacks at most a short tail"
     DAMAGED = "the log contradicts its own digests, or lacks keys of the map"
     FORGOTTEN = "the log and its present leader lack keys that the map has"
     EMPTIED = "the log has none of the records that the map has read"
@@ -36,7 +36,7 @@ class Finding(enum.Enum):
 
     @property
     def is_loss(self) -> bool:
-        """True if the log lacks records."""
+        """True if the log lacks more than a short tail."""
         return self in (Finding.DAMAGED, Finding.FORGOTTEN, Finding.EMPTIED, Finding.ROLLED_BACK)
 
 

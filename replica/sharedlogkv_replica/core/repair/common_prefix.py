@@ -42,12 +42,12 @@ class LostChanges(NamedTuple):
 
     Attributes:
         kept_revision: the log has all changes up to this revision.
-        number: at least so many changes are lost.
+        changes: at least so many changes are lost.
         since_ms: none of them is older, by the log's clock. It is infinite if a replay gives every key back.
     """
 
     kept_revision: int
-    number: int
+    changes: int
     since_ms: float
 
 
@@ -66,7 +66,8 @@ class CommonPrefix:
         own_records, superseded_records, revisions, last_record, last_record_ms: as a replay of the prefix has them.
         lost: the result of `undo_lost_changes`.
         is_undone: True if the first proof holds, and False if it fails. None if the history is too short.
-        written_ms: a time before the loss. A later term's heartbeats do not count, because its broker's clock may lag.
+        written_ms: the time of the last change, or of the last heartbeat in the map's term. A later term does not
+            count, because its broker's clock may lag.
     """
 
     def __init__(self, store: Store, position: Position, *, last_record_ms: float, term: int) -> None:
@@ -136,7 +137,7 @@ class CommonPrefix:
         start = Revision(max(kept_revision, history.oldest_exact_revision))
         surplus = self._store.key_sum.total - self._replaced_sum - self.totals[0]
         has_every_key = surplus & HASH_MASK == 0
-        number, revision, since_ms = 0, start, math.inf
+        changes, revision, since_ms = 0, start, math.inf
         for first in range(history.events.number_after(start), history.events.end, SLICE_EVENTS):
             if history.oldest_revision > start:  # a shortage of memory has trimmed it
                 break
@@ -145,12 +146,12 @@ class CommonPrefix:
                 if key not in self._replaced_keys:
                     surplus -= 0 if value is None else hash_entry(key, rev, value)
                     surplus += 0 if previous is None else hash_entry(key, previous[0], previous[1])
-                    number += revision_of(rev) > revision
+                    changes += revision_of(rev) > revision
                     revision, since_ms = revision_of(rev), min(since_ms, time_of(origin))
             yield
         if has_header and start - kept_revision < TAKE_OVER_REVISIONS:  # no skip lies between them
-            number += start - kept_revision
-        self.lost = LostChanges(kept_revision, number, math.inf if has_every_key else since_ms)
+            changes += start - kept_revision
+        self.lost = LostChanges(kept_revision, changes, math.inf if has_every_key else since_ms)
         if has_every_key or surplus & HASH_MASK == 0:
             self.is_undone = True
         elif history.oldest_exact_revision <= kept_revision:

@@ -4,7 +4,7 @@ Each `Fact` has a row. Several facts may hold at once, and then the highest `Dro
 any fact, a replica keeps its map, serves, may lead and donates.
 
 Invariants (tests/property/test_repair_rules.py):
-    1. A map is dropped only if an audit has found no loss, or a person has accepted the loss.
+    1. A map is dropped only if an audit has found at most a short lost tail, or a person has accepted the loss.
     2. A map that is incomplete or wrong never leads beside a complete one, and is never donated.
     3. A replica that may have the last copy warns.
 """
@@ -34,7 +34,7 @@ class Fact(enum.Enum):
 class Drop(enum.IntEnum):
     """When the map is dropped for a replay. A higher entry overrides a lower one.
 
-    `IN_TURN` and `AT_ONCE` wait for an audit that finds no loss.
+    `IN_TURN` and `AT_ONCE` wait for an audit that finds at most a short lost tail.
     """
 
     NO = 0

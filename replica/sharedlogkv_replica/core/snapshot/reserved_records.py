@@ -35,7 +35,7 @@ from sharedlogkv_replica.errors import BadSnapshot
 _DECODER: Final = msgspec.msgpack.Decoder(list[tuple[Count, bytes, bytes | None]])
 
 _REPEATED_KEYS: Final = (BATCH_HEADER_KEY, CLAIM_KEY, COMPACTION_KEY, NUMBERING_KEY)
-"""A leader writes the last one again if the log has lost all batch headers."""
+"""A leader writes `NUMBERING_KEY` again if the log has lost all batch headers."""
 _PART_RECORDS: Final = 100
 _RECORD_BYTES: Final = 200  # approximate size of a record
 

@@ -129,7 +129,7 @@ class Follower:
         standby_pace: lets the reader rest while the replica has no clients.
         state: the map, and everything else that the applied records determine.
         start: where the map has come from, or how far it is.
-        starts: number of runs that could open the log, except those after an unusable snapshot.
+        starts: number of runs that have opened the log or resumed a map, except those after an unusable snapshot.
         distance: measured by the poll.
         open_transaction: a transaction of another program that keeps this replica from reading on.
         loss_found: set when `state.lost` has a pending loss; cleared by `loss_reporter.py`.

@@ -77,7 +77,7 @@ class Auditor:
         self._repeat_at = math.inf
         self._repeat_seconds = FIRST_REPEAT_SECONDS
         self._is_finding_told = True
-        self._reading_along: asyncio.Task[None] | None = None
+        self._log_watch: asyncio.Task[None] | None = None
 
     async def run(self) -> None:
         """Audit whenever it is due, until cancelled."""
@@ -91,7 +91,7 @@ class Auditor:
             causes = self._list_causes()
             if not causes:
                 self._answered = causes
-                self._read_along(None)
+                self._watch_log(None)
                 await wake.wait()
                 continue
             began_at = clock.monotonic()
@@ -141,18 +141,19 @@ class Auditor:
         """Return the finding; None if the map follows the log again, or if the map or the log has changed."""
         state, evidence = self._state, self._state.evidence
         await self._check_log()
-        is_cut = trouble.detachment is not None and not await self._does_log_continue()
-        if not is_cut and self._may_attach(trouble):
+        is_truncated = trouble.detachment is not None and not await self._does_log_continue()
+        if not is_truncated and self._may_attach(trouble):
             await self._attach(trouble, None)
             return None
-        if evidence.has_lost_beginning or (trouble.detachment is Detachment.MEMORY and not is_cut):
+        if evidence.has_lost_beginning or (trouble.detachment is Detachment.MEMORY and not is_truncated):
             return Finding.DAMAGED if marks.is_log_suspect else Finding.NO_LOSS  # a scan is useless, or does not fit
-        sums = await self._scanner.sum_log(marks, with_prefix=is_cut)
+        sums = await self._scanner.sum_log(marks, with_prefix=is_truncated)
         await self._check_log()
-        if (is_cut and await self._does_log_continue()) or state.evidence is not evidence:  # one answer proves no loss
+        has_returned = is_truncated and await self._does_log_continue()  # one answer proves no loss
+        if has_returned or state.evidence is not evidence:
             return None
         finding, evidence.log_accepted_at = judge(sums, marks), sums.accepted_at
-        self._read_along(sums.end if finding.is_loss and trouble.detachment else None)
+        self._watch_log(sums.end if finding.is_loss and trouble.detachment else None)
         if sums.prefix is not None and finding is not Finding.ACCEPTED:
             self._note_lost_changes(sums, sums.prefix)
             if not finding.is_loss and self._may_attach(trouble) and sums.prefix.equals_map(state.parts.revisions):
@@ -166,25 +167,28 @@ class Auditor:
         await self._log_monitor.check_beginning()
 
     async def _does_log_continue(self) -> bool:
-        """Return whether the log continues the detached map. The reader of a spent map has just seen that it does."""
+        """Return whether the log continues the detached map. If it needs a replay anyway, only the end counts."""
         if await self._log.end() < self._state.position:
             return False
-        return self._is_map_spent or await self._scanner.continues_map()
+        return self._needs_replay or await self._scanner.continues_map()
 
-    def _read_along(self, start: Position | None) -> None:
-        """Audit again once a person accepts the loss at another replica, or the disk changes. None ends this."""
+    def _watch_log(self, start: Position | None) -> None:
+        """Audit again once a person accepts the loss at another replica, or the lost records return.
+
+        With `start=None`, stop watching.
+        """
 
         async def read(position: Position) -> None:
             with contextlib.suppress(ReplicaError):
-                await self._scanner.wait_for_news(position)
+                await self._scanner.wait_for_acceptance_or_repair(position)
             self._repeat_at = 0
 
-        if self._reading_along is not None:
-            self._reading_along.cancel()
-        self._reading_along = None if start is None else self._tasks.create_task(read(start), name="read-along")
+        if self._log_watch is not None:
+            self._log_watch.cancel()
+        self._log_watch = None if start is None else self._tasks.create_task(read(start), name="log-watch")
 
     @property
-    def _is_map_spent(self) -> bool:
+    def _needs_replay(self) -> bool:
         """True if the map can't follow even a whole log: it is too large, or may have missed deletions."""
         state = self._state
         return state.evidence.detachment is Detachment.MEMORY or self._follower.may_need_replay
@@ -193,7 +197,7 @@ class Auditor:
         """Return whether the map still has the `trouble` of this audit, and only the log keeps it from following."""
         state = self._state
         is_detached = trouble.detachment is Detachment.RECORDS and trouble == state.evidence.trouble
-        return is_detached and state.has_map and state.is_log_open and not self._is_map_spent
+        return is_detached and state.has_map and state.is_log_open and not self._needs_replay
 
     async def _attach(self, trouble: Trouble, prefix: CommonPrefix | None) -> None:
         """Let the map follow the log again: from the end of `prefix`, or without one from its own position."""
@@ -211,7 +215,7 @@ class Auditor:
         state = self._state
         if prefix.position < state.position:
             kept_revision = 0 if find_start_of_loss(sums, prefix) is None else prefix.lost.kept_revision
-            state.lost.note_audit(LossReport(state.parts.revisions.revision, kept_revision, prefix.lost.number))
+            state.lost.note_audit(LossReport(state.parts.revisions.revision, kept_revision, prefix.lost.changes))
             self._follower.loss_found.set()
 
     def _find_marks(self) -> MapMarks:

@@ -46,7 +46,7 @@ class LogScanner:
             batch = await _take_batch(batches)
         return record in batch.records[:1] and batch.origins[0].logged_ms == logged_ms
 
-    async def wait_for_news(self, start: Position) -> None:
+    async def wait_for_acceptance_or_repair(self, start: Position) -> None:
         """Return once the log has a `LossAcceptance` or the map's last record, from `start` on."""
         async with contextlib.aclosing(self._log.scan(start)) as batches:
             async for batch in batches:
