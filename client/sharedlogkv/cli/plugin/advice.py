@@ -44,8 +44,8 @@ _LOSSES: Final = {
         "loss only if no pod has the keys."
     ),
     "LogDamaged": Step(
-        "Records are missing. Bring back the current disk, or let a broker with an intact copy lead. Accept the loss only if no "
-        "pod has the keys."
+        "Records are missing. Bring back the current disk, or let a broker with an intact copy lead. Accept the loss "
+        "only if no pod has the keys."
     ),
     "EncryptionKeyMissing": Step("Put the key into the Secret. If it is lost, name a new key, and rescue the store."),
     "LossSuspected": Step("The pods in the message name no cause, or do not answer. Read their logs.", _LOGS),
