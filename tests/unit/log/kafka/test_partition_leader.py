@@ -43,6 +43,20 @@ async def test_an_append_ends_within_a_tenth_of_a_second_after_the_election(boot
     assert 0 <= await append(delivery) - cluster.elected_at <= 0.1
 
 
+@pytest.mark.parametrize("late", [SECOND, THIRD], ids=str)
+@pytest.mark.parametrize("bootstrap", [(FIRST, SECOND, THIRD), (THIRD, FIRST, SECOND)], ids=["first", "third"])
+@pytest.mark.parametrize("elected_at", [3.5, 3.55, 6, 6.05])
+@in_virtual_time
+async def test_a_broker_that_learns_late_of_the_election_adds_no_long_wait(late, bootstrap, elected_at):
+    cluster = VirtualCluster(is_frozen=True, lost_at=LOST_AT, elected_at=elected_at, round_trip_seconds=0.001)
+    cluster.stale = {late}
+    asyncio.get_running_loop().call_at(elected_at + 0.15, cluster.stale.clear)
+    delivery = build_delivery(cluster.build_partition(*bootstrap))
+    await append(delivery)
+    await asyncio.sleep(LOST_AT)
+    assert await append(delivery) - elected_at <= 0.3
+
+
 @in_virtual_time
 async def test_a_long_outage_costs_each_broker_one_connection_and_few_lookups():
     cluster = VirtualCluster(lost_at=0)
