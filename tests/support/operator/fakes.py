@@ -485,6 +485,7 @@ class FakeKafka:
         self.end_offsets: dict[str, int | None] = {}  # the same
         self.created = 0
         self.shows_topics = True  # False for a broker with outdated metadata
+        self.is_absence_brief = False  # True if that does not last long enough to be believed
         self.defaults = BROKER_DEFAULTS
         self.may_describe_brokers = True
         self.creation_config: Mapping[str, str] = {}
@@ -505,7 +506,7 @@ class FakeKafka:
         """See `KafkaAdmin`."""
         await asyncio.sleep(0)
         with self._call("describe_topic"):
-            if not self.shows_topics and bound_id is not None:
+            if not self.shows_topics and self.is_absence_brief and bound_id is not None:
                 raise KafkaUnavailable(f"a broker lacks topic {name}, which is not confirmed yet")
             if not self.shows_topics or (topic := self.topics.get(name)) is None:
                 return None

@@ -106,7 +106,7 @@ def test_a_pass_that_found_kafka_busy_with_others_does_not_end_the_back_off() ->
 def test_a_slow_kafka_is_reported_and_does_not_block_a_deletion(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    async def answer_late(kafka: FakeKafka, name: str) -> None:
+    async def answer_late(kafka: FakeKafka, name: str, bound_id: str | None = None) -> None:
         await asyncio.sleep(100)
 
     async def scenario(world: World, controller: Controller, metrics: Metrics) -> None:

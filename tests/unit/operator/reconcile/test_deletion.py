@@ -351,3 +351,11 @@ async def test_a_kept_topic_is_counted_and_reported_in_the_operator_s_namespace(
     event = world.last_event
     assert (event["metadata"]["namespace"], event["involvedObject"]["namespace"]) == ("ops", "ops")
     assert event["message"].startswith("SharedLogKV demo/store: topic demo.store stays")
+
+
+async def test_a_topic_that_a_broker_briefly_lacks_is_not_reported_as_gone() -> None:
+    world = await settled(spec=DELETE)
+    world.kafka.shows_topics, world.kafka.is_absence_brief = False, True
+    world.kube.delete("demo", "store")
+    await world.reconcile()
+    assert "not confirmed" in world.condition("Ready").message

@@ -424,6 +424,7 @@ async def test_a_later_change_of_an_omitted_setting_is_corrected() -> None:
 
 async def test_a_broker_that_briefly_lacks_the_topic_does_not_stall_the_store() -> None:
     world = await settled()
+    world.kafka.is_absence_brief = True
     for shows_topics in (False, True, False):
         world.wait(60)
         world.kafka.shows_topics = shows_topics
