@@ -19,8 +19,8 @@ from sharedlogkv.kafka.admin.client import Admin, list_acls
 from sharedlogkv.kafka.admin.errors import AdminError, ConnectionRejected, NoCredentials, RequestFailed
 from sharedlogkv.kafka.admin.queries import Boundary
 from sharedlogkv.kafka.cluster.address import Address
+from sharedlogkv.kafka.cluster.confirmation import Unconfirmed
 from sharedlogkv.kafka.cluster.credentials import Credentials
-from sharedlogkv.kafka.cluster.doubt import Doubted
 from sharedlogkv.kafka.cluster.metadata import Metadata
 from sharedlogkv.kafka.cluster.partition import Partition
 from sharedlogkv.kafka.login import OAuthBearer
@@ -85,7 +85,7 @@ class KafkaAdmin(Protocol):
         """Returns the topic, or None if it does not exist. Refuses a broker without topic ids.
 
         The topic with `bound_id` counts as missing or replaced only once the brokers have agreed on that for seconds.
-        Later calls for offsets and changes apply only to the topic that this call has returned.
+        Later calls for offsets and settings apply only to the topic that this call has returned.
         """
         ...
 
@@ -113,8 +113,8 @@ class KafkaAdmin(Protocol):
         """Changes the given settings of the topic and keeps the others."""
         ...
 
-    async def delete_topic(self, name: str) -> None:
-        """Deletes the topic. A missing topic is not an error."""
+    async def delete_topic(self, name: str, topic_id: str | None = None) -> None:
+        """Deletes the topic, unless it has another id than `topic_id`. A missing topic is not an error."""
         ...
 
     def build_acl_error(self, acls: Sequence[str], topic: str) -> KafkaRefused:
@@ -250,10 +250,10 @@ class ConfluentAdmin:
         async with self._request("alter_configs", name):
             await self._admin.alter_topic(self._find_described(name), settings)
 
-    async def delete_topic(self, name: str) -> None:
+    async def delete_topic(self, name: str, topic_id: str | None = None) -> None:
         """See `KafkaAdmin`."""
         async with self._request("delete_topics", name):
-            await self._admin.delete_topic(self._find_described(name))
+            await self._admin.delete_topic(self._recall_partition(name, topic_id))
         self._described_ids.pop(name, None)
 
     async def close(self) -> None:
@@ -334,7 +334,7 @@ class ConfluentAdmin:
                 return TokenUnavailable(str(error))
             case NoCredentials(), _:
                 return _build_secret_error(error)
-            case _, Doubted():  # The brokers answer, so the other stores of this cluster need no pause.
+            case _, Unconfirmed():  # The brokers answer, so the other stores of this cluster need no pause.
                 return KafkaUnavailable(str(error))
             case _:
                 return KafkaTimeout(f"no answer from {servers} within {self._request_seconds:g} s: {error}")

@@ -113,7 +113,7 @@ class Deletion:
             if (reason := await self._check_owner(resource, binding)) is not None:
                 return _build_kept_event(binding, reason)
             self._deleting_brokers[resource.identity.uid] = brokers  # first, because the response may get lost
-            await admin.delete_topic(binding.name)
+            await admin.delete_topic(binding.name, binding.id)
         await self._delete_deployment(resource.identity)
         return Event(False, EventReason.TOPIC_DELETED.value, f"deleted topic {binding.name}, id {binding.id}")
 

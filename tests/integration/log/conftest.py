@@ -2,9 +2,9 @@
 
 import pytest
 
-from sharedlogkv.kafka.cluster import doubt
+from sharedlogkv.kafka.cluster import confirmation
 
 
 @pytest.fixture(autouse=True)
-def _short_doubt(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(doubt, "DOUBT_SECONDS", 0.1)
+def _quick_confirmation(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(confirmation, "CONFIRMATION_SECONDS", 0.1)

@@ -550,10 +550,11 @@ class FakeKafka:
             topic = self.topics[name]
             self.topics[name] = replace(topic, config={**topic.config, **self._accept(settings)})
 
-    async def delete_topic(self, name: str) -> None:
+    async def delete_topic(self, name: str, topic_id: str | None = None) -> None:
         """See `KafkaAdmin`."""
         with self._call("delete_topic"):
-            self.topics.pop(name, None)
+            if name in self.topics and topic_id in (None, self.topics[name].id):
+                del self.topics[name]
 
     def build_acl_error(self, acls: Sequence[str], topic: str) -> KafkaRefused:
         """See `KafkaAdmin`."""

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 import pytest
 import pytest_asyncio
 
-from sharedlogkv.kafka.cluster import doubt
+from sharedlogkv.kafka.cluster import confirmation
 from sharedlogkv_operator.clients.kafka import ConfluentAdmin
 from sharedlogkv_operator.clients.kafka_pool import KafkaPool
 from sharedlogkv_operator.clients.kube import ApiServer
@@ -57,9 +57,9 @@ async def topic(admin: ConfluentAdmin) -> AsyncIterator[str]:
 
 
 @pytest.fixture(autouse=True)
-def _short_doubt(monkeypatch: pytest.MonkeyPatch) -> None:
+def _quick_confirmation(monkeypatch: pytest.MonkeyPatch) -> None:
     """Believe the loss of a topic sooner. The full time is tested in virtual time."""
-    monkeypatch.setattr(doubt, "DOUBT_SECONDS", 1.0)
+    monkeypatch.setattr(confirmation, "CONFIRMATION_SECONDS", 1.0)
 
 
 @pytest.fixture(autouse=True)

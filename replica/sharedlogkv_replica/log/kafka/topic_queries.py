@@ -60,6 +60,7 @@ class TopicQueries:
         self._bootstrap_servers = bootstrap_servers
         self._topic = topic
         self._security = security
+        self._other_partitions: dict[int, Partition] = {}
         self._token_check: asyncio.TimerHandle | None = None
         self.admin = Admin(
             [Address(broker.host, broker.port) for broker in parse_brokers(bootstrap_servers)],
@@ -106,6 +107,7 @@ class TopicQueries:
     async def has_records(self, number: int) -> bool:
         """Return whether another partition of the topic has records."""
         partition = Partition(self.admin.brokers, self._topic, self.partition.topic_id, number=number)
+        partition = self._other_partitions.setdefault(number, partition)  # it remembers the confirmed beginning
         end = await self._find_offset(partition, Boundary.HIGH_WATERMARK)
         return end > 0 and end > await self._find_offset(partition, Boundary.BEGINNING)
 

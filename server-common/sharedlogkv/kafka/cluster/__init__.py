@@ -4,7 +4,7 @@
 |---|---|
 | `partition` | decides which answers and connections to believe, and knows the partition's leader |
 | `brokers` | sends a request that any broker can answer; asks another broker beside a slow one |
-| `doubt` | delays the belief that something is gone |
+| `confirmation` | delays the belief that something is gone |
 | `link` | keeps a connection to one broker: opens it in the background, and renews its login |
 | `backoff`, `retry_pause` | the pauses between attempts to connect, and between requests |
 | `handshake` | opens one connection: TCP, TLS, API versions, SASL |

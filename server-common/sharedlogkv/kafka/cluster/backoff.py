@@ -47,7 +47,7 @@ class Backoff:
         if (outage := self._outages.get(address)) and outage.error:
             if asyncio.get_running_loop().time() < outage.paused_until:
                 raise outage.error.with_traceback(None)
-            self._pause(outage)  # Other links await the outcome of this attempt.
+            self._pause(outage)  # Other links get the last error for one more pause.
 
     def note_failure(self, address: Address, error: ConnectionError) -> None:
         """Begin the next pause."""

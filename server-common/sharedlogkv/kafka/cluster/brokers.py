@@ -15,8 +15,8 @@ from typing import Final, TypeVar
 
 from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv.kafka.cluster.backoff import Backoff
+from sharedlogkv.kafka.cluster.confirmation import ConfirmationTimer
 from sharedlogkv.kafka.cluster.connection import BrokerConnection
-from sharedlogkv.kafka.cluster.doubt import Doubt
 from sharedlogkv.kafka.cluster.link import Connect, Link
 from sharedlogkv.kafka.cluster.metadata import Metadata
 
@@ -29,8 +29,8 @@ LONGEST_HEAD_START_SECONDS: Final = 1.0
 FAILURES_LIMIT: Final = 3
 """A request fails once this many brokers have failed. So a wrong password is not tried on a whole cluster at once."""
 
-WITNESSES: Final = 3
-"""The number of brokers to which `connect_witnesses` keeps a connection."""
+METADATA_BROKERS: Final = 3
+"""The number of brokers to which `preconnect` keeps a connection."""
 
 CLOSE_SECONDS: Final = 1.0
 """Releasing a socket waits for no broker, so only a bug reaches this limit."""
@@ -52,7 +52,7 @@ class Brokers:
         self._connect = connect
         self._addresses = list(dict.fromkeys(bootstrap))  # the most promising first
         self._believed = Metadata({}, {})
-        self._other_cluster = Doubt()
+        self._other_cluster = ConfirmationTimer()
         self.backoff = Backoff()
         self._shared_links: dict[Address, Link] = {}
         self._links: weakref.WeakSet[Link] = weakref.WeakSet()
@@ -90,7 +90,7 @@ class Brokers:
         return await self.ask(describe)
 
     def check_cluster(self, connection: BrokerConnection, metadata: Metadata) -> None:
-        """Raise `Doubted` for an answer of another cluster, until such answers have lasted.
+        """Raise `Unconfirmed` for an answer of another cluster, until such answers have lasted.
 
         Some services have no steady cluster id. So another cluster must also have other brokers.
         """
@@ -115,10 +115,10 @@ class Brokers:
             if connection := link.take_open():
                 connection.distrust()
 
-    def connect_witnesses(self) -> None:
+    def preconnect(self) -> None:
         """Connect to several brokers in the background, so that `ask` can take turns without a wait."""
         links = [self.shared_link(each) for each in self._addresses if each in self._believed.brokers.values()]
-        for link in sorted(links, key=lambda each: not each.is_active)[:WITNESSES]:
+        for link in sorted(links, key=lambda each: not each.is_active)[:METADATA_BROKERS]:
             if not link.is_active:
                 link.preconnect()
                 self._demote(link.address)  # If it fails, the next call tries another broker.

@@ -47,7 +47,7 @@ class BrokerConnection:
         usable_until: the time of the last request that the SASL session allows, by the event loop's clock.
         kept_until: `distrust` does not close the connection before this time.
         is_distrusted: True after `distrust`.
-        passed_check: the last check of the broker's identity. A renewal repeats it on the next connection.
+        identity_check: the last check of the broker's identity. A renewal repeats it on the next connection.
     """
 
     def __init__(self, address: Address, channel: Channel) -> None:
@@ -58,7 +58,7 @@ class BrokerConnection:
         self.usable_until = math.inf
         self.kept_until = -math.inf
         self.is_distrusted = False
-        self.passed_check: Callable[[BrokerConnection], Awaitable[object]] | None = None
+        self.identity_check: Callable[[BrokerConnection], Awaitable[object]] | None = None
 
     @property
     def alive(self) -> bool:

@@ -190,10 +190,10 @@ class Link:
         self.latency.seconds = max(self.latency.seconds, attempt.seconds.get(Step.FIRST_REQUEST, 0.0))
         if former is not None and former.is_distrusted:
             connection.kept_until = opened_at + REFUSAL_SECONDS
-        elif former is not None and former.alive and former.passed_check:
+        elif former is not None and former.alive and former.identity_check:
             try:
                 with suppress(ConnectionError):  # The next request repeats a failed check, and reports it.
-                    await former.passed_check(connection)
+                    await former.identity_check(connection)
             except asyncio.CancelledError:
                 connection.abort()
                 raise

@@ -6,7 +6,7 @@ brokers are asked in turn, and a connection must show this id before it is used.
 | answer | it is believed |
 |---|---|
 | the known topic id, with the highest leader epoch so far | at once, under any cluster id, also after a loss |
-| a lower leader epoch, as after a restore from an old disk | if it lasts (`doubt`) |
+| a lower leader epoch, as after a restore from an old disk | if it lasts (`confirmation`) |
 | no such topic, or another topic id | if it lasts. For another cluster, the time begins once that is believed. |
 | a later beginning or an earlier end of the log | if it lasts |
 
@@ -25,8 +25,8 @@ from confluent_kafka import KafkaError
 
 from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv.kafka.cluster.brokers import Brokers
+from sharedlogkv.kafka.cluster.confirmation import ConfirmationTimer
 from sharedlogkv.kafka.cluster.connection import BrokerConnection
-from sharedlogkv.kafka.cluster.doubt import Doubt
 from sharedlogkv.kafka.cluster.link import Link
 from sharedlogkv.kafka.cluster.metadata import NO_EPOCH, NO_TOPIC_ID, Metadata, PartitionMetadata
 from sharedlogkv.kafka.cluster.produce import PARTITION
@@ -82,7 +82,7 @@ class Partition:
         number: number of the partition.
         leader: the leader, as far as we know; None if it must be looked up.
         metadata: the last believed answer that has shown the topic.
-        topic_id: the id that the topic must have. With None, any topic of this name and its absence count at once.
+        topic_id: the id that the topic must have. None accepts any id, and believes a missing topic at once.
         loss: not None while the topic with this id is believed to be gone.
     """
 
@@ -97,10 +97,14 @@ class Partition:
         self._epoch = NO_EPOCH
         self._beginning = self._end = self._turn = 0
         self._checked: weakref.WeakSet[BrokerConnection] = weakref.WeakSet()
-        self._lost_topic = Doubt()
-        self._lower_epoch = Doubt(2)  # A former leader looks the same while the other brokers are unreachable.
-        self._later_beginning = Doubt(0.25)  # Only the leader can tell, and a replica's start waits for it.
-        self._earlier_end = Doubt(0.25)
+        self._lost_topic = ConfirmationTimer()
+        self._lower_epoch = ConfirmationTimer(
+            ratio=2
+        )  # A former leader looks the same while the other brokers are unreachable.
+        self._later_beginning = ConfirmationTimer(
+            ratio=0.25
+        )  # Only the leader can tell, and a replica's start waits for it.
+        self._earlier_end = ConfirmationTimer(ratio=0.25)
 
     async def ask(self, request: Callable[[BrokerConnection], Awaitable[T]], *, silent: Address | None = None) -> T:
         """Send a request to the brokers in turn. See `Brokers.ask`."""
@@ -116,12 +120,12 @@ class Partition:
         """
         metadata = await self.ask(functools.partial(self.describe_on, with_operations=with_operations), silent=silent)
         if self.topic_id is not None and self.loss is None:
-            self.brokers.connect_witnesses()
+            self.brokers.preconnect()
         self._raise_error(metadata.error_code)
         return metadata
 
     async def describe_on(self, connection: BrokerConnection, *, with_operations: bool = False) -> Metadata:
-        """Return this broker's answer, which may have an error code. Raise `Doubted` unless it is believed."""
+        """Return this broker's answer, which may have an error code. Raise `Unconfirmed` unless it is believed."""
         metadata = await connection.describe(self.topic, with_operations=with_operations)
         if self._shows_topic(metadata):
             if self.topic_id is None:
@@ -165,14 +169,14 @@ class Partition:
             raise self.loss.with_traceback(None)
 
     def check_beginning(self, offset: int) -> None:
-        """Raise `Doubted` for a first offset that has risen, until such answers have lasted."""
+        """Raise `Unconfirmed` for a first offset that has risen, until such answers have lasted."""
         if offset > self._beginning:
             self._later_beginning.check(f"the leader of {self.topic} says that the log begins at offset {offset}")
         self._beginning = offset
         self._later_beginning.reset()
 
     def check_end(self, offset: int) -> None:
-        """Raise `Doubted` for a high watermark that has fallen, until such answers have lasted."""
+        """Raise `Unconfirmed` for a high watermark that has fallen, until such answers have lasted."""
         if offset < self._end:
             self._earlier_end.check(f"the leader of {self.topic} says that the log ends at offset {offset}")
         self._end = offset
@@ -217,7 +221,7 @@ class Partition:
         return self.topic_id in (None, metadata.topic_id)
 
     def _note_topic(self, connection: BrokerConnection, metadata: Metadata) -> None:
-        """Note an answer that shows the topic, or raise `Doubted`."""
+        """Note an answer that shows the topic, or raise `Unconfirmed`."""
         self.loss = None
         self._lost_topic.reset()
         found = metadata.partitions.get(self.number, PartitionMetadata(leader_id=-1))
@@ -233,10 +237,10 @@ class Partition:
         self.metadata, self._epoch = metadata, found.leader_epoch
         self.leader = Leader(address, found.leader_epoch) if address else None
         self._checked.add(connection)
-        connection.passed_check = self.describe_on
+        connection.identity_check = self.describe_on
 
     def _note_absence(self, connection: BrokerConnection, metadata: Metadata) -> None:
-        """Note an answer with an error or another topic, or raise `Doubted`."""
+        """Note an answer with an error or another topic, or raise `Unconfirmed`."""
         code, unknown = metadata.error_code, KafkaError.UNKNOWN_TOPIC_OR_PART
         self._checked.clear()  # Requests have only the topic's name, so open connections would reach a new topic.
         self.brokers.check_cluster(connection, metadata)

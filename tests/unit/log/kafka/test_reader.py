@@ -6,7 +6,7 @@ from asyncio import sleep
 import pytest
 from confluent_kafka import KafkaError
 
-from sharedlogkv.kafka.cluster.doubt import DOUBT_SECONDS
+from sharedlogkv.kafka.cluster.confirmation import CONFIRMATION_SECONDS
 from sharedlogkv.kafka.cluster.metadata import NO_TOPIC_ID
 from sharedlogkv.network.steps import Step
 from sharedlogkv_replica.errors import LogRefused, LogTruncated, LogUnavailable
@@ -271,7 +271,7 @@ class TestLosses:
             await sleep(3)
             cluster.epoch, cluster.end, cluster.stored = 0, 0, []
             cluster.append()
-            await sleep(2 * DOUBT_SECONDS)
+            await sleep(2 * CONFIRMATION_SECONDS)
             assert reading.error is None
             await sleep(5)
         assert isinstance(reading.error, LogTruncated)
@@ -284,7 +284,7 @@ class TestLosses:
             cluster.topic_id = "second"
             cluster.cut_connections()
             cluster.append()
-            await sleep(DOUBT_SECONDS + 1)
+            await sleep(CONFIRMATION_SECONDS + 1)
         assert (type(reading.error), reading.position) == (LogTruncated, 9)
 
     @in_virtual_time
@@ -336,7 +336,7 @@ class TestOutages:
         cluster = build_cluster()
         vars(cluster).update(fault)
         async with cluster.read() as reading:
-            await sleep(DOUBT_SECONDS + 1)
+            await sleep(CONFIRMATION_SECONDS + 1)
         assert isinstance(reading.error, LogRefused)
         assert reason in str(reading.error)
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 from confluent_kafka import KafkaError
 
-from sharedlogkv.kafka.cluster.doubt import DOUBT_SECONDS
+from sharedlogkv.kafka.cluster.confirmation import CONFIRMATION_SECONDS
 from sharedlogkv.kafka.cluster.metadata import NO_TOPIC_ID
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.errors import LogRefused, LogReplaced, LogTruncated, LogUnavailable
@@ -108,7 +108,7 @@ class TestAddresses:
         async with world.open_log() as log:
             async with follow(log) as seen:
                 world.divert(EVERYWHERE, world.other)
-                await sleep(2 * DOUBT_SECONDS - 0.1)
+                await sleep(2 * CONFIRMATION_SECONDS - 0.1)
                 assert (seen.ids, seen.error) == ({"ours"}, None)
                 await sleep(20)
                 assert seen.ids == {"ours", found_id}
@@ -259,7 +259,7 @@ class TestOldDisk:
                 data[at] ^= 1
                 ours.stored[1], ours.epoch = ours.stored[1]._replace(data=seal(data)), epoch
                 ours.append(3)
-                await sleep(2 * DOUBT_SECONDS + 1)
+                await sleep(2 * CONFIRMATION_SECONDS + 1)
             assert (type(seen.error), seen.position) == (LogTruncated, 6)
             async with follow(log, 6) as seen:
                 assert type(seen.error) is LogTruncated

@@ -162,7 +162,8 @@ class TestWrongBrokers:
         async def scenario(admin):
             await admin.describe_topic("log", "ours")
             world.ours.topic_id = "new"
-            await admin.delete_topic("log")
+            await admin.describe_topic("log")  # by another store
+            await admin.delete_topic("log", "ours")
 
         run(scenario)
         assert not changes

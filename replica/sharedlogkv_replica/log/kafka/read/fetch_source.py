@@ -56,7 +56,7 @@ class FetchSource:
     """The brokers of one reader. See `KafkaReader` for the arguments.
 
     Attributes:
-        last_batch: every new leader must have it.
+        last_batch: the last batch that was read. After each interruption, the leader must still have it.
         asked_at: the time of the last request Fetch, by the event loop's clock.
     """
 

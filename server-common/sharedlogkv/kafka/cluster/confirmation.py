@@ -4,22 +4,25 @@ import asyncio
 import math
 from typing import Final
 
-DOUBT_SECONDS: Final = 4.0
+CONFIRMATION_SECONDS: Final = 4.0
 """A broker that has just started learns its topics sooner. One query of 5 s can await the verdict."""
 
 LONGEST_GAP_SECONDS: Final = 1.0
 """No more of the time between two answers counts, because an outage confirms nothing."""
 
 
-class Doubted(ConnectionError):
+class Unconfirmed(ConnectionError):
     """An answer contradicts earlier ones, and is not believed yet."""
 
 
-class Doubt:
-    """The time for which all answers have contradicted one known fact. They need `ratio` times `DOUBT_SECONDS`."""
+class ConfirmationTimer:
+    """The time for which all answers have contradicted one known fact.
+
+    They need `ratio` times `CONFIRMATION_SECONDS`, and there must be at least three.
+    """
 
     def __init__(self, ratio: float = 1.0) -> None:
-        self._needed_seconds = ratio * DOUBT_SECONDS
+        self._needed_seconds = ratio * CONFIRMATION_SECONDS
         self.reset()
 
     def reset(self) -> None:
@@ -27,9 +30,9 @@ class Doubt:
         self._seconds, self._answered_at = 0.0, math.inf
 
     def check(self, message: str) -> None:
-        """Note an answer that contradicts the fact. Raise `Doubted` until such answers have lasted."""
+        """Note an answer that contradicts the fact. Raise `Unconfirmed` until such answers have lasted."""
         now = asyncio.get_running_loop().time()
-        self._seconds += min(max(0.0, now - self._answered_at), LONGEST_GAP_SECONDS)
+        self._seconds += min(max(0.0, now - self._answered_at), LONGEST_GAP_SECONDS, self._needed_seconds / 2)
         self._answered_at = now
         if self._seconds < self._needed_seconds:
-            raise Doubted(f"{message}, which is not confirmed yet")
+            raise Unconfirmed(f"{message}, which is not confirmed yet")
