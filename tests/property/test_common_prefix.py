@@ -72,7 +72,7 @@ class Case:
         while not sums.is_complete:
             sums.add(batch, compactable_ms=self.now_ms)
             sums.end_pass()
-        list(sums.prefix.undo_lost_changes(self.history))
+        list(sums.prefix.undo_lost_changes(self.history, may_be_compacted=True))
         return judge(sums, MapMarks(followed_until_ms=self.now_ms)), sums.prefix
 
 

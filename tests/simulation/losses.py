@@ -260,6 +260,7 @@ class Losses:
             self._clients.stop()  # the leader would refuse the writes that the open store has taken
             await self._admin.enable_auth()
             self._clients.start()
+        began_at = scene.now
         with ExitStack() as stack:
             for replica in [replica for replica, fate in fates.items() if fate is _Fate.BEHIND]:
                 stack.enter_context(replica.cut_from_log())
@@ -289,6 +290,8 @@ class Losses:
                 await self._ask_stale_replicas()
             await asyncio.sleep(1 if has_straggler else self._chance.choice((0.5, 4, 8)))
             await self._ask_stale_replicas()
+            if _Fate.BEHIND in fates.values() and scene.now - began_at > scene.settings.tombstone_seconds - 2:
+                self._invariants.allowed_alarms.add("detached")  # it may have missed a deletion
 
     def _choose_fates(self, *, must_all_know: bool) -> dict[Replica, _Fate]:
         scene, chance = self._scene, self._chance

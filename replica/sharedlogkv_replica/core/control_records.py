@@ -457,12 +457,14 @@ class LogDamage:
         first_offset: the offset at which the writer expects the log to begin.
         accepted_at: offset of the last `LossAcceptance` that the writer knows; 0 if there is none.
         is_total: True if the leader lacks the data too, so that a match with its digests proves nothing.
+        lost_end: if the log has gone back, the position that it had reached. Otherwise 0.
     """
 
     log_id: str
     first_offset: int
     accepted_at: int
     is_total: bool
+    lost_end: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -616,7 +618,7 @@ def encode_control_record(record: ControlRecord) -> Entry:
         case DifferenceEnd(replica=replica):
             return Entry(_difference_key(replica), None)
         case LogDamage():
-            offsets = {"firstOffset": record.first_offset, "acceptedAt": record.accepted_at}
+            offsets = {"firstOffset": record.first_offset, "acceptedAt": record.accepted_at, "lostEnd": record.lost_end}
             return Entry(DAMAGE_KEY, orjson.dumps({"topic": record.log_id, **offsets, "total": record.is_total}))
         case DamageEnd():
             return Entry(DAMAGE_KEY, None)
@@ -764,7 +766,8 @@ def _decode_extension(key: bytes, fields: Mapping[str, object]) -> ControlRecord
         return DifferenceReport(_replica_of(key), stage, _integer(fields["term"]), address)
     if key == DAMAGE_KEY:
         first_offset, accepted_at = _integer(fields["firstOffset"]), _integer(fields["acceptedAt"])
-        return LogDamage(str(fields["topic"]), first_offset, accepted_at, bool(fields["total"]))
+        lost_end = _integer(fields.get("lostEnd", 0))
+        return LogDamage(str(fields["topic"]), first_offset, accepted_at, bool(fields["total"]), lost_end)
     if key == ACCEPTANCE_KEY:
         return LossAcceptance(str(fields["topic"]))
     if key == STOP_KEY:

@@ -140,8 +140,8 @@ class LostRevisions:
         self._record_loss(report.revision)
 
     def forget_audit(self) -> None:
-        """Note that the changes are back in the log."""
-        self.audited = _NO_LOSS
+        """Note that the changes are back in the log. Its own skip tells the gaps again."""
+        self.audited, self._gaps = _NO_LOSS, ()
 
     def note_lost(self, revision: int) -> None:
         """Note that the log may lack the changes up to `revision`."""

@@ -159,7 +159,7 @@ class _AppendingPath(WritePath):
         if state.ownership.refusal is not None:
             return LogRefused(state.ownership.refusal)
         if not state.follows_log and state.has_map:
-            return LogUnavailable(f"{state.detached_by}; nothing was written")
+            return LogUnavailable(f"{state.detached_by}; do not restart the replica; nothing was written")
         return find_stop_error(state, transaction) if state.are_writes_stopped else None
 
     def warnings(self) -> dict[str, str]:

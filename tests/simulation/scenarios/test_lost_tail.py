@@ -223,6 +223,40 @@ async def test_the_maps_go_on_when_the_right_disk_is_back(store):
         assert (await read_with(token, each), (await each.status())["map"]["lastCopy"]) == (200, False)
 
 
+@in_modes(*WRITERS)
+async def test_a_replica_that_has_restarted_on_the_old_disk_never_serves_and_replays_the_right_disk(store):
+    keeper, restarted = store.replicas
+    start_from_old_copy = store.broker.copy_disk()
+    token = await write(store, "lock", "bob")
+    await asyncio.sleep(80)
+    start_from_right_copy = store.broker.copy_disk()
+    start_from_old_copy()
+    await assert_kept(store.replicas)
+    restarted.kill()
+    restarted.start()
+    with keeper.paused():
+        await asyncio.sleep(90)
+        assert (await put(restarted, "lock"), await get(restarted, level="linearizable")) == (503, 503)
+    await asyncio.sleep(3)
+    start_from_right_copy()
+    await asyncio.sleep(20)
+    await write(store, "next")
+    for each in store.replicas:
+        assert (await get(each), await read_with(token, each), await each.warnings()) == ("bob", 200, ["WritesLost"])
+
+
+@in_modes(*WRITERS)
+async def test_an_outdated_map_is_kept_if_the_log_goes_back_even_further(store):
+    start_from_oldest_copy = store.broker.copy_disk()
+    await write(store, "lock", "eve")
+    await start_from_old_disk(store)
+    await assert_kept(store.replicas)
+    outdated = await join_by_replay(store)
+    start_from_oldest_copy()
+    await assert_kept(store.replicas[:2])
+    assert outdated.app.replica.store.get(b"lock")[1] == b"eve"
+
+
 @in_modes()
 async def test_a_replica_that_was_misled_until_after_a_compaction_raises_no_alarm(store):
     misled = store.replicas[1]
@@ -268,6 +302,11 @@ async def test_a_digest_proves_the_rest_if_the_history_is_shorter_than_the_tail(
 
 @in_modes()
 async def test_a_replica_that_has_started_within_a_short_tail_gives_it_up_too(store):
+    for value in "12":
+        await write(store, "compacted", value)
+    await compact(store)
+    store.broker.compaction_lag_seconds = 600
+    await write(store, "recent")
     end = store.broker.end
     await write(store, "lock", "bob")
     store.add_replica()

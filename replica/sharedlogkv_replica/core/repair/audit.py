@@ -32,6 +32,7 @@ class Finding(enum.Enum):
     FORGOTTEN = "the log and its present leader lack keys that the map has"
     EMPTIED = "the log has none of the records that the map has read"
     ROLLED_BACK = "the log lacks older changes of the map, or is no state that the store has had"
+    RETURNED = "the log has its lost end again, and each key of this outdated map"
     ACCEPTED = "a person has accepted a loss"
 
     @property
@@ -53,6 +54,7 @@ class MapMarks(NamedTuple):
         has_lasting_record: True if the map has read a record that compaction never removes.
         is_log_suspect: True if an earlier audit has found a loss.
         followed_until_ms: the last time at which a detached map has followed the log.
+        lost_end: `LogDamage.lost_end` if the map is outdated, because it has read a log that has gone back.
     """
 
     compared_at: Offset | None = None
@@ -64,6 +66,7 @@ class MapMarks(NamedTuple):
     has_lasting_record: bool = False
     is_log_suspect: bool = False
     followed_until_ms: int = 0
+    lost_end: int = 0
 
     @property
     def offsets(self) -> frozenset[int]:
@@ -78,6 +81,8 @@ def judge(log: LogSums, marks: MapMarks) -> Finding:
         return Finding.ACCEPTED
     if _is_new(log, marks):
         return Finding.EMPTIED
+    if marks.lost_end and log.prefix is not None:
+        return Finding.RETURNED if log.end >= marks.lost_end and log.has_all_keys else Finding.DAMAGED
     finding = _judge_digests(log, marks)
     if log.prefix is None or finding.is_loss:
         return finding

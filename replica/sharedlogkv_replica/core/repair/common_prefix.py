@@ -130,11 +130,15 @@ class CommonPrefix:
             and (self.revisions.revision == revisions.revision or not revisions.is_numbered_by_leader)
         )
 
-    def undo_lost_changes(self, history: History) -> Iterator[None]:
-        """Try the first proof, and set `lost` and `is_undone`. Yield after each slice of the map's `history`."""
+    def undo_lost_changes(self, history: History, *, may_be_compacted: bool) -> Iterator[None]:
+        """Try the first proof, and set `lost` and `is_undone`. Yield after each slice of the map's `history`.
+
+        `may_be_compacted` is True if compaction can reach a short tail. Then a replay may have missed previous values.
+        """
+        oldest_revision = history.oldest_exact_revision if may_be_compacted else history.oldest_revision
         has_header = self.revisions.has_batch and self.position >= self._batch_end
         kept_revision = self.revisions.revision if has_header else self._changed_revision
-        start = Revision(max(kept_revision, history.oldest_exact_revision))
+        start = Revision(max(kept_revision, oldest_revision))
         surplus = self._store.key_sum.total - self._replaced_sum - self.totals[0]
         has_every_key = surplus & HASH_MASK == 0
         changes, revision, since_ms = 0, start, math.inf
@@ -154,7 +158,7 @@ class CommonPrefix:
         self.lost = LostChanges(kept_revision, changes, math.inf if has_every_key else since_ms)
         if has_every_key or surplus & HASH_MASK == 0:
             self.is_undone = True
-        elif history.oldest_exact_revision <= kept_revision:
+        elif max(oldest_revision, history.oldest_revision) <= kept_revision:
             self.is_undone = False
 
 

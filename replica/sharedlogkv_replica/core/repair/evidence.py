@@ -75,7 +75,7 @@ class Evidence:
         if isinstance(record, DamageEnd):
             self.damage = None
         elif isinstance(record, LogDamage):
-            if record == LogDamage(log_id, self._first_offset, self.accepted_at, record.is_total):
+            if record == LogDamage(log_id, self._first_offset, self.accepted_at, record.is_total, record.lost_end):
                 self.damage, self._is_damage_refuted = record, False
         elif record.log_id == log_id:
             self.damage, self.accepted_at, self.is_given_up = None, offset, not self.is_replay
@@ -110,9 +110,7 @@ class Evidence:
         is_recorded = self.damage is not None and not self._is_damage_refuted
         return is_recorded or (self.finding is not None and self.finding.is_loss)
 
-    def find_marks(
-        self,
-    ) -> MapMarks:
+    def find_marks(self) -> MapMarks:
         """Return the marks for an audit that begins now."""
         check, is_whole = self._check, not (self._lacks_records or self._is_unconfirmed)
         return MapMarks(
@@ -122,6 +120,7 @@ class Evidence:
             agreed_at=check.agreed_at if is_whole else None,
             accepted_at=self.accepted_at,
             is_log_suspect=self.is_log_suspect,
+            lost_end=self._lost_end,
         )
 
     def note_finding(self, finding: Finding, trouble: Trouble, marks: MapMarks) -> None:
@@ -130,6 +129,8 @@ class Evidence:
             self._is_sole_keeper and (finding.is_loss or self.is_loss_total)
         ):  # compaction and new leaders hide the first finding
             self.finding = finding
+        if finding is Finding.RETURNED:
+            self.damage = None
         self._audited = trouble
         self.is_given_up |= finding is Finding.ACCEPTED
         # If the log gives a map that differs from the digests, it still contradicts them.
@@ -137,15 +138,16 @@ class Evidence:
         was_suspect = marks.is_log_suspect or self._is_damage_refuted
         self._is_damage_refuted = was_suspect and not is_contradicted and not self.is_loss_total
 
-    def find_due_record(self, log_id: str, peers: list[SeenReport]) -> LogDamage | DamageEnd | None:
+    def find_due_record(self, log_id: str, position: int, peers: list[SeenReport]) -> LogDamage | DamageEnd | None:
         """Return the record that tells the other replicas of the last finding; None if they know it.
 
-        `peers` has their valid reports.
+        `position` is the map's. `peers` has their valid reports.
         """
-        if self.is_given_up:
+        if self.is_given_up or self._lost_end:
             return None
         if self.has_lost_end:
-            return LogDamage(log_id, self._first_offset, self.log_accepted_at, is_total=True)
+            lost_end = position if self.finding is Finding.ROLLED_BACK else 0
+            return LogDamage(log_id, self._first_offset, self.log_accepted_at, is_total=True, lost_end=lost_end)
         if self.finding is Finding.FORGOTTEN and self.detachment is None:
             return (
                 None if self.is_loss_total else LogDamage(log_id, self._first_offset, self.accepted_at, is_total=True)
@@ -170,6 +172,7 @@ class Evidence:
             Fact.LOSS_ACCEPTED: self.is_given_up,
             Fact.DETACHED: self.detachment is not None,
             Fact.INCOMPLETE: self._lacks_records,
+            Fact.OUTDATED: self._lost_end > 0,
             Fact.WRONG: check.is_damaged or self.finding is Finding.REFUTED,
             Fact.UNCONFIRMED: self._is_unconfirmed and not is_audited,
             Fact.DISPUTED: check.disputed_from is not None and not is_audited,
@@ -187,6 +190,10 @@ class Evidence:
     def is_loss_total(self) -> bool:
         """See `LogDamage.is_total`."""
         return self.damage is not None and self.damage.is_total
+
+    @property
+    def _lost_end(self) -> int:
+        return 0 if self.damage is None or self._is_sole_keeper else self.damage.lost_end
 
     @property
     def _is_sole_keeper(self) -> bool:

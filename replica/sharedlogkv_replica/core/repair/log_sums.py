@@ -137,6 +137,8 @@ class LogSums:
         revision = revision_of(rev) if rev is not None and is_rev(rev) else _ANY_REVISION
         if revision != _ANY_REVISION:
             self._note_revision(revision)
+        elif self.prefix is not None and offset < self.prefix.position:
+            revision = offset + 1  # it can't replace a later version of the map
         key_hash = xxh3_64_intdigest(key)
         if not self._is_in_pass(key_hash) or (hashed := _hash_record(key, record)) is None:
             return
@@ -185,6 +187,11 @@ class LogSums:
             key_hash = xxh3_64_intdigest(key)
             if self._is_in_pass(key_hash) and (self._hashes.get(key_hash) or 0) >> _HASH_BITS < revision_of(rev):
                 self._oldest_missing = min(self._oldest_missing, revision_of(rev))
+
+    @property
+    def has_all_keys(self) -> bool:
+        """True if `look_up` has missed no entry."""
+        return self._oldest_missing == math.inf
 
     @property
     def lacks_keys(self) -> bool:

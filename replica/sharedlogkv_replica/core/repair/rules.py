@@ -25,6 +25,7 @@ class Fact(enum.Enum):
     LOSS_ACCEPTED = "a person has given up the records that the log lacks"
     DETACHED = "the map can't take the log's next records"
     INCOMPLETE = "the map lacks records that the store once had"
+    OUTDATED = "another replica has found that the map's log has gone back"
     WRONG = "an audit or a recount has found the map wrong"
     UNCONFIRMED = "the map has passed missing offsets, differs from the digests since, and awaits its audit"
     DISPUTED = "the map differs from the last digest, and awaits its audit"
@@ -76,6 +77,7 @@ RULES: Final = {
     Fact.LOSS_ACCEPTED:  Rule(Drop.ACCEPTED, May.GO_ON, May.NO,    False, ""),
     Fact.DETACHED:       Rule(Drop.AT_ONCE,  May.YES,   May.NO,    False, ""),
     Fact.INCOMPLETE:     Rule(Drop.NO,       May.ALONE, May.ALONE, False, ""),  # its cause has the warning
+    Fact.OUTDATED:       Rule(Drop.NO,       May.NO,    May.NO,    False, ""),  # a write would fork the store
     Fact.WRONG:          Rule(Drop.IN_TURN,  May.YES,   May.ALONE, False, "MapDiffers"),
     Fact.UNCONFIRMED:    Rule(Drop.NO,       May.GO_ON, May.GO_ON, False, ""),
     Fact.DISPUTED:       Rule(Drop.NO,       May.YES,   May.GO_ON, False, ""),
@@ -116,7 +118,7 @@ class Verdict(NamedTuple):
     @property
     def is_complete(self) -> bool:
         """True unless the map is known or suspected to lack data, or to be wrong."""
-        return not self.yields_to_peers and Fact.UNCONFIRMED not in self.facts
+        return not self.yields_to_peers and self.facts.isdisjoint((Fact.UNCONFIRMED, Fact.OUTDATED))
 
     def find_stage(self, *, does_peer_lack: bool) -> RepairStage | None:
         """Return what the replica reports in the log outside of its turn; None if nothing."""

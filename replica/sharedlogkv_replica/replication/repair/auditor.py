@@ -154,7 +154,9 @@ class Auditor:
             return None
         finding, evidence.log_accepted_at = judge(sums, marks), sums.accepted_at
         self._watch_log(sums.end if finding.is_loss and trouble.detachment else None)
-        if sums.prefix is not None and finding is not Finding.ACCEPTED:
+        if finding is Finding.RETURNED:
+            state.lost.forget_audit()
+        elif sums.prefix is not None and finding is not Finding.ACCEPTED and not marks.lost_end:
             self._note_lost_changes(sums, sums.prefix)
             if not finding.is_loss and self._may_attach(trouble) and sums.prefix.equals_map(state.parts.revisions):
                 await self._attach(trouble, sums.prefix)
@@ -235,6 +237,6 @@ class Auditor:
         if self._is_finding_told or self._committer is None or not state.may_report_loss or state.log_id is None:
             return
         peers = state.difference_reports.list_valid(clock.monotonic(), except_of=self._name)
-        if (record := state.evidence.find_due_record(state.log_id, peers)) is not None:
+        if (record := state.evidence.find_due_record(state.log_id, state.position, peers)) is not None:
             await self._committer.append_records([record])
             self._is_finding_told = True

@@ -10,7 +10,7 @@ from sharedlogkv_replica.aio import clock, idle, long_work
 from sharedlogkv_replica.core.control_records import ACCEPTANCE_KEY
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.records import START, Batch, Position
-from sharedlogkv_replica.core.repair.audit import MapMarks
+from sharedlogkv_replica.core.repair.audit import SHORT_TAIL_SECONDS, MapMarks
 from sharedlogkv_replica.core.repair.common_prefix import CommonPrefix
 from sharedlogkv_replica.core.repair.log_sums import KEY_BYTES, LogSums
 from sharedlogkv_replica.errors import LogUnavailable
@@ -72,8 +72,10 @@ class LogScanner:
             if await self._scan(sums, description, room_bytes=room_bytes):
                 break
             passes *= 2
-        for _ in sums.prefix.undo_lost_changes(state.recorder.history) if sums.prefix else ():
-            await self._take_turn(sums)
+        if sums.prefix is not None:
+            may_be_compacted = description.compaction_lag_seconds < 2 * SHORT_TAIL_SECONDS
+            for _ in sums.prefix.undo_lost_changes(state.recorder.history, may_be_compacted=may_be_compacted):
+                await self._take_turn(sums)
         return sums
 
     async def _take_turn(self, sums: LogSums) -> None:
@@ -88,7 +90,7 @@ class LogScanner:
         fits = True
         while fits and not sums.is_complete:
             fits = sums.end == START or await self._run_pass(sums, description, room_bytes=room_bytes)
-            if fits and sums.has_gap and self._must_log_have_all_keys(description):
+            if fits and (sums.has_gap or sums.prefix) and self._must_log_have_all_keys(description):
                 await self._look_up_keys(sums)
             sums.end_pass()
             while sums.garbage:

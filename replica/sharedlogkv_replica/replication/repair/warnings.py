@@ -33,7 +33,7 @@ def _describe_damage(state: AppliedState) -> str:
         return "the log has lost all its records"
     if state.evidence.finding is Finding.ROLLED_BACK:
         changes = max(1, state.lost.audited.changes)
-        return f"the log has lost its end (lost changes: at least {changes}); a broker may have an old disk"
+        return f"the log has lost its end (lost transactions: at least {changes}); a disk may be old"
     return "a replica has found that the log lacks records, so a broker has probably lost a segment or a disk"
 
 

@@ -80,6 +80,9 @@ logger = logging.getLogger(__name__)
 _INCOMPLETE: Final = Readiness(
     False, Reason.MAP_INCOMPLETE, "the map may lack data, so it is served only if no complete replica runs"
 )
+_OUTDATED: Final = Readiness(
+    False, Reason.MAP_INCOMPLETE, "the log has gone back, so the map is served only once a person accepts the loss"
+)
 
 
 def read_moment() -> Moment:
@@ -237,7 +240,7 @@ class AppliedState:
     def require_attached(self) -> None:
         """Raise `LogUnavailable` if the map is detached. Then no offset of the log says anything about it."""
         if self.evidence.detachment is not None:
-            raise LogUnavailable(f"the replica answers only eventual reads: {self.detached_by}")
+            raise LogUnavailable(f"the replica answers only eventual reads: {self.detached_by}; do not restart it")
 
     @property
     def has_skipped_records(self) -> bool:
@@ -378,7 +381,7 @@ class AppliedState:
         if refusal is not None and not is_ready:
             self.readiness = Readiness(False, Reason.LOG_OWNED_ELSEWHERE, refusal)
         elif not self.verdict.serve.allows(does_already=is_ready):
-            self.readiness = _INCOMPLETE
+            self.readiness = _OUTDATED if Fact.OUTDATED in self.verdict.facts else _INCOMPLETE
             self.recorder.watches.map_lost()
         elif self.evidence.detachment is not None:
             self.readiness = Readiness(True, Reason.SERVING, f"serving what the map has; {self.detached_by}")
