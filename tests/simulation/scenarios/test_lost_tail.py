@@ -525,3 +525,14 @@ async def test_a_disk_from_before_an_accepted_loss_needs_a_new_acceptance(store)
     assert not (await join_by_replay(store)).is_ready
     await post(store.replicas[0], "/loss/accept")
     await assert_replayed(store, 1)
+
+
+@in_modes("Leader")
+async def test_a_replica_starts_from_a_peer_after_the_log_has_lost_all_its_batch_headers(store):
+    end = store.broker.end
+    await compact(store)
+    store.broker.lose_from(end)
+    await asyncio.sleep(20)
+    new = store.add_replica()
+    await store.start()
+    assert (await get(new), len(new.logged("started from a peer"))) == ("ada", 1)
