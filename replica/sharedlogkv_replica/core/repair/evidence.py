@@ -125,9 +125,8 @@ class Evidence:
 
     def note_finding(self, finding: Finding, trouble: Trouble, marks: MapMarks) -> None:
         """Note the result of the audit that began with `trouble` and `marks`."""
-        if not (
-            self._is_sole_keeper and (finding.is_loss or self.is_loss_total)
-        ):  # compaction and new leaders hide the first finding
+        # Compaction and new leaders hide the first finding of a loss, so a later audit does not replace it.
+        if not (self._is_sole_keeper and (finding.is_loss or self.is_loss_total)):
             self.finding = finding
         if finding is Finding.RETURNED:
             self.damage = None

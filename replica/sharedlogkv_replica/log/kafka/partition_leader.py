@@ -1,4 +1,4 @@
-"""A writer's connection to the broker that leads the partition.
+"""The connection of one reader or writer to the broker that leads the partition.
 
 Each call makes one attempt, so the caller decides on retries and deadlines. A wait for the leader ends as soon as
 another broker leads (`sharedlogkv.kafka.cluster.partition`).
@@ -25,6 +25,9 @@ class PartitionLeader:
         partition: the partition.
         check_broker: gets each new connection, and raises `LogRefused` if its broker is unsuitable.
         on_answer: gets the answer to each batch.
+
+    Attributes:
+        watch: ends the wait for an answer once another broker leads.
     """
 
     def __init__(
@@ -39,7 +42,7 @@ class PartitionLeader:
         self._on_answer = on_answer
         self._link: Link | None = None
         self._checked: BrokerConnection | None = None
-        self._watch = LeaderWatch(partition)
+        self.watch = LeaderWatch(partition)
 
     @property
     def alive(self) -> bool:
@@ -59,7 +62,7 @@ class PartitionLeader:
             TopicError: the broker does not know the topic, or we lack the rights.
             LogRefused: the broker is unsuitable.
         """
-        link = self._link_to((self.partition.leader or await self.partition.find_leader()).address)
+        link = self.link_to((self.partition.leader or await self.partition.find_leader()).address)
         connection = self.partition.take_open(link) or await self.partition.connect(link)
         if connection is not self._checked:
             self._check_broker(connection)
@@ -79,11 +82,11 @@ class PartitionLeader:
 
     async def produce(self, connection: BrokerConnection, batch: bytes) -> Produced:
         """Send a batch on the result of `connection`. Raise `ConnectionError` as soon as another broker leads."""
-        self._watch.begin(connection, after_seconds=SLOW_ANSWER_SECONDS)
+        self.watch.begin(connection, after_seconds=SLOW_ANSWER_SECONDS)
         try:
             produced = await connection.produce(self.partition.topic, batch)
         finally:
-            self._watch.end()
+            self.watch.end()
         if produced.pause_seconds > SHORT_PAUSE_SECONDS and produced.pause_seconds > self._measure_opening():
             connection.retire()
         self._on_answer(produced)
@@ -108,11 +111,12 @@ class PartitionLeader:
 
     def close(self) -> None:
         """Close the connection for good."""
-        self._watch.close()
+        self.watch.close()
         if self._link is not None:
             self._link.close()
 
-    def _link_to(self, address: Address) -> Link:
+    def link_to(self, address: Address) -> Link:
+        """Return the link to the leader at this address. The link to a former leader is closed."""
         if self._link is not None:
             if self._link.address == address:
                 return self._link

@@ -98,12 +98,10 @@ class Partition:
         self._beginning = self._end = self._turn = 0
         self._checked: weakref.WeakSet[BrokerConnection] = weakref.WeakSet()
         self._lost_topic = ConfirmationTimer()
-        self._lower_epoch = ConfirmationTimer(
-            ratio=2
-        )  # A former leader looks the same while the other brokers are unreachable.
-        self._later_beginning = ConfirmationTimer(
-            ratio=0.25
-        )  # Only the leader can tell, and a replica's start waits for it.
+        # A former leader gives a lower epoch too, while the other brokers are unreachable.
+        self._lower_epoch = ConfirmationTimer(ratio=2)
+        # Only the leader can tell the offsets, and a replica's start waits for them.
+        self._later_beginning = ConfirmationTimer(ratio=0.25)
         self._earlier_end = ConfirmationTimer(ratio=0.25)
 
     async def ask(self, request: Callable[[BrokerConnection], Awaitable[T]], *, silent: Address | None = None) -> T:

@@ -23,7 +23,6 @@ from sharedlogkv.inputs.files import UnusableFile
 from sharedlogkv.kafka.admin.errors import RequestFailed
 from sharedlogkv.kafka.admin.queries import Boundary, read_offset
 from sharedlogkv.kafka.cluster.connection import BrokerConnection, RequestUnsupported
-from sharedlogkv.kafka.cluster.link import Link
 from sharedlogkv.kafka.cluster.metadata import NO_EPOCH
 from sharedlogkv.kafka.cluster.partition import SLOW_ANSWER_SECONDS, Leader, Partition, TopicError
 from sharedlogkv.kafka.cluster.retry_pause import RetryPause
@@ -31,7 +30,7 @@ from sharedlogkv.network.steps import StepFailed
 from sharedlogkv_replica.errors import LogRefused, LogTruncated, LogUnavailable
 from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.kafka.errors import DENIED, LEADER_MOVED, missing_acl
-from sharedlogkv_replica.log.kafka.leader_watch import LeaderWatch
+from sharedlogkv_replica.log.kafka.partition_leader import PartitionLeader
 from sharedlogkv_replica.log.kafka.read import fetch_requests
 from sharedlogkv_replica.log.kafka.read.fetch_codec import NO_BROKER, Fetch, Fetched
 from sharedlogkv_replica.log.kafka.read.fetch_requests import BrokerError
@@ -71,12 +70,11 @@ class FetchSource:
         self._counters = counters
         self._known_end = known_end
         self._nearest = NearestBroker(partition, counters=counters, zone=zone, known_end=known_end)
-        self._outage = ReadOutage(partition.topic, counters, self._describe_wait)
-        self._leader_watch = LeaderWatch(partition)
+        self._leader = PartitionLeader(partition)
+        self._outage = ReadOutage(partition.topic, counters, lambda: self._leader.problem)
         self._stall_watch = StallWatch(lambda: known_end() > self._end_when_asked)
         self._end_when_asked = 0
         self._pause = RetryPause()
-        self._link: Link | None = None
         self._checked: Leader | None = None  # the last leader that had `last_batch`
         self._is_interrupted = True  # since that check, so the broker may have restarted
 
@@ -109,17 +107,14 @@ class FetchSource:
     def reconnect(self) -> None:
         """Send the next fetch to the partition's leader, over a new connection."""
         self._nearest.leave()
-        if self._link is not None:
-            self._link.drop()
+        self._leader.drop()
 
     def close(self) -> None:
         """End all work."""
         self._nearest.close()
         self._outage.close()
-        self._leader_watch.close()
         self._stall_watch.close()
-        if self._link is not None:
-            self._link.close()
+        self._leader.close()
 
     async def _fetch_once(self, leader: Leader, fetch: Fetch) -> Fetched:
         self.asked_at = self._loop.time()
@@ -141,12 +136,12 @@ class FetchSource:
     async def _fetch_from_leader(self, connection: BrokerConnection, leader: Leader, fetch: Fetch) -> Fetched:
         zone = self._nearest.wanted_zone
         self.asked_at, self._end_when_asked = self._loop.time(), max(fetch.position, self._known_end())
-        self._leader_watch.begin(connection, after_seconds=connection.channel.latency.scale(SLOW_ANSWER_SECONDS))
+        self._leader.watch.begin(connection, after_seconds=connection.channel.latency.scale(SLOW_ANSWER_SECONDS))
         self._stall_watch.begin(connection, fetch)
         try:
             fetched = await fetch_requests.send_fetch(connection, self._topic, fetch, epoch=leader.epoch, zone=zone)
         finally:
-            self._leader_watch.end()
+            self._leader.watch.end()
             self._stall_watch.end()
         if fetched.error_code == KafkaError.OFFSET_OUT_OF_RANGE:
             async with self._while_leading(connection):
@@ -164,14 +159,11 @@ class FetchSource:
         return self._partition.while_led_by(connection.address, after_seconds=seconds)
 
     async def _connect(self, leader: Leader) -> BrokerConnection:
-        if self._link is None or self._link.address != leader.address:
-            if self._link is not None:
-                self._link.close()
-            self._link = self._partition.brokers.create_link(leader.address)
-        if (connection := self._partition.take_open(self._link)) is None:
+        link = self._leader.link_to(leader.address)
+        if (connection := self._partition.take_open(link)) is None:
             self._is_interrupted = True
             self._outage.note_wait()
-            connection = await self._partition.connect(self._link)
+            connection = await self._partition.connect(link)
         self._outage.note_connection()
         return connection
 
@@ -245,6 +237,3 @@ class FetchSource:
         self._counters.read_errors += not (isinstance(error, BrokerError) and error.code in _MOVED)
         self._outage.note_failure(str(error), is_total=isinstance(error, StepFailed) and not has_leader)
         await self._pause.wait()
-
-    def _describe_wait(self) -> str:
-        return self._link.problem if self._link and self._partition.leader else self._partition.brokers.problem
