@@ -76,6 +76,7 @@ class FetchedCluster:
         self.brokers = [Broker() for _ in ADDRESSES]
         self.leader_id = self.epoch = self.beginning = self.end = self.pause_ms = self.topic_code = 0
         self.topic_id = "first"
+        self.in_sync = range(len(ADDRESSES))
         self.connection_class = FetchedConnection
         self.stored, self.aborted, self.open_transactions, self.connections = [], [], {}, []
         self.changed = asyncio.Event()
@@ -183,7 +184,7 @@ class FetchedConnection(BrokerConnection):
 
     async def describe(self, topic, *, with_operations=False):
         await self.channel.send(METADATA_KEY, 0, b"")
-        partitions = {0: PartitionMetadata(*self._view)}
+        partitions = {0: PartitionMetadata(*self._view, in_sync=self._cluster.in_sync)}
         return Metadata(dict(enumerate(ADDRESSES)), partitions, self._cluster.topic_code, self._cluster.topic_id)
 
     async def _serve(self):

@@ -39,9 +39,10 @@ _UNANSWERED: Final = frozenset({KafkaError._TIMED_OUT, KafkaError._TRANSPORT, Ka
 
 
 class ChangeTimeouts(NamedTuple):
-    """The time after which librdkafka tries the next address of a name, and the time of the whole change."""
+    """The time after which librdkafka tries the next address of a name, of one connection, and of the whole change."""
 
     setup_seconds: float
+    connection_seconds: float
     total_seconds: float
 
 
@@ -50,7 +51,8 @@ def choose_timeouts(step_seconds: Mapping[Step, float], request_seconds: float) 
     look_up = step_seconds.get(Step.DNS, 0.0)
     handshakes = sum(seconds for step, seconds in step_seconds.items() if step not in (Step.CREDENTIALS, Step.DNS))
     setup = max(_SHORTEST_SETUP_SECONDS, request_seconds / 3, 2 * handshakes)
-    return ChangeTimeouts(setup, request_seconds + _CONNECTIONS * (2 * look_up + setup + handshakes))
+    connection = 2 * look_up + setup + handshakes
+    return ChangeTimeouts(setup, connection, request_seconds + _CONNECTIONS * connection)
 
 
 class _Client(NamedTuple):

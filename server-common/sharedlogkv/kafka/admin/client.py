@@ -174,7 +174,10 @@ class Admin:
             raise ConnectionError(f"{leader.address} answers {error}") from error
 
     async def _change(self, partition: Partition, change: Change) -> None:
-        """Send a change, once our own connection has proved the login, the cluster and the topic."""
+        """Send a change, once our own connections have proved the login, the cluster and the topic.
+
+        librdkafka names the topic only by its name, and may choose any broker. So all addresses must show its id.
+        """
 
         async def probe(connection: BrokerConnection) -> Link:
             link = self.brokers.shared_link(connection.address)
@@ -189,6 +192,12 @@ class Admin:
         except OSError as error:
             raise NoCredentials(str(error) or f"{Step.CREDENTIALS.value} gets no answer") from error
         timeouts = choose_timeouts(link.opened_by.seconds if link.opened_by else {}, self._timeout_seconds)
+        try:
+            if partition.topic_id is not None:
+                addresses = {link.address, *partition.metadata.brokers.values()}
+                await partition.check_addresses(addresses, timeout_seconds=timeouts.connection_seconds)
+        except (ConnectionError, TopicError) as error:
+            raise NoAnswer(f"the change was not sent: {error}") from error
         await self._changes.send(change, link.address, credentials, timeouts)
 
     async def _repeat(

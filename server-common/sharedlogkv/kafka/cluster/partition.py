@@ -6,9 +6,9 @@ brokers are asked in turn, and a connection must show this id before it is used.
 | answer | it is believed |
 |---|---|
 | the known topic id, with the highest leader epoch so far | at once, under any cluster id, also after a loss |
-| a lower leader epoch, as after a restore from an old disk | if it lasts (`confirmation`) |
+| a lower leader epoch, as after a restore from an old disk | if it lasts (`confirmation`) at all in-sync brokers |
 | no such topic, or another topic id | if it lasts. For another cluster, the time begins once that is believed. |
-| a later beginning or an earlier end of the log | if it lasts |
+| another beginning or an earlier end of the log | if it lasts |
 
 No timeout tells a dead leader from a slow one, but the cluster does. So while the leader is slow, another broker is
 asked who leads. The wait ends as soon as it names another leader.
@@ -17,7 +17,7 @@ asked who leads. The wait ends as soon as it names another leader.
 import asyncio
 import functools
 import weakref
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from typing import Final, NamedTuple, TypeVar
 
@@ -25,12 +25,13 @@ from confluent_kafka import KafkaError
 
 from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv.kafka.cluster.brokers import Brokers
-from sharedlogkv.kafka.cluster.confirmation import ConfirmationTimer
+from sharedlogkv.kafka.cluster.confirmation import ConfirmationTimer, Unconfirmed
 from sharedlogkv.kafka.cluster.connection import BrokerConnection
 from sharedlogkv.kafka.cluster.link import Link
 from sharedlogkv.kafka.cluster.metadata import NO_EPOCH, NO_TOPIC_ID, Metadata, PartitionMetadata
 from sharedlogkv.kafka.cluster.produce import PARTITION
 from sharedlogkv.kafka.cluster.retry_pause import RetryPause
+from sharedlogkv.network.steps import StepFailed
 
 T = TypeVar("T")
 
@@ -38,6 +39,8 @@ SLOW_CONNECT_SECONDS: Final = 0.05
 SLOW_ANSWER_SECONDS: Final = 1.0
 """Time after which another broker is asked who leads, while a connection is opened and while an answer is due. Kafka
 needs longer than a second to notice a lost broker."""
+
+_UNKNOWN: Final = PartitionMetadata(leader_id=-1)
 
 _OWN_ERRORS: Final = (KafkaError.FENCED_LEADER_EPOCH, KafkaError.OFFSET_NOT_AVAILABLE)
 """We are behind, or too early. These errors say nothing against the broker."""
@@ -98,10 +101,9 @@ class Partition:
         self._beginning = self._end = self._turn = 0
         self._checked: weakref.WeakSet[BrokerConnection] = weakref.WeakSet()
         self._lost_topic = ConfirmationTimer()
-        # A former leader gives a lower epoch too, while the other brokers are unreachable.
-        self._lower_epoch = ConfirmationTimer(ratio=2)
+        self._lower_epoch = ConfirmationTimer(ratio=2)  # Brokers that have just started may all be behind.
         # Only the leader can tell the offsets, and a replica's start waits for them.
-        self._later_beginning = ConfirmationTimer(ratio=0.25)
+        self._other_beginning = ConfirmationTimer(ratio=0.25)
         self._earlier_end = ConfirmationTimer(ratio=0.25)
 
     async def ask(self, request: Callable[[BrokerConnection], Awaitable[T]], *, silent: Address | None = None) -> T:
@@ -128,6 +130,8 @@ class Partition:
         if self._shows_topic(metadata):
             if self.topic_id is None:
                 self.brokers.check_cluster(connection, metadata)
+            if self._has_lower_epoch(metadata):
+                await self._confirm_lower_epoch(connection, metadata)
             self._note_topic(connection, metadata)
         else:
             self._note_absence(connection, metadata)
@@ -146,6 +150,23 @@ class Partition:
             if self.loss is not None:
                 raise ConnectionError(str(self.loss))
             self._raise_error(metadata.error_code)
+
+    async def check_addresses(self, addresses: Iterable[Address], *, timeout_seconds: float) -> None:
+        """Raise as `check` unless a new connection to each address shows the topic's id, or can't be used in time."""
+
+        async def check(address: Address) -> None:
+            link = self.brokers.create_link(address)
+            try:
+                async with asyncio.timeout(timeout_seconds):
+                    await self.check(await link.connection())
+            except (StepFailed, TimeoutError):
+                pass
+            finally:
+                link.close()
+
+        for result in await asyncio.gather(*map(check, addresses), return_exceptions=True):
+            if result is not None:
+                raise result
 
     async def connect(self, link: Link) -> BrokerConnection:
         """Return a checked connection of a link to the leader. Raises as `check`, also once another broker leads."""
@@ -167,11 +188,11 @@ class Partition:
             raise self.loss.with_traceback(None)
 
     def check_beginning(self, offset: int) -> None:
-        """Raise `Unconfirmed` for a first offset that has risen, until such answers have lasted."""
-        if offset > self._beginning:
-            self._later_beginning.check(f"the leader of {self.topic} says that the log begins at offset {offset}")
+        """Raise `Unconfirmed` for a first offset that has changed, until such answers have lasted."""
+        if offset != self._beginning:
+            self._other_beginning.check(f"the leader of {self.topic} says that the log begins at offset {offset}")
         self._beginning = offset
-        self._later_beginning.reset()
+        self._other_beginning.reset()
 
     def check_end(self, offset: int) -> None:
         """Raise `Unconfirmed` for a high watermark that has fallen, until such answers have lasted."""
@@ -218,15 +239,32 @@ class Partition:
             return metadata.cluster_id == self.metadata.cluster_id
         return self.topic_id in (None, metadata.topic_id)
 
+    def _has_lower_epoch(self, metadata: Metadata) -> bool:
+        is_lower = metadata.partitions.get(self.number, _UNKNOWN).leader_epoch < self._epoch
+        return is_lower and metadata.topic_id == self.metadata.topic_id
+
+    async def _confirm_lower_epoch(self, connection: BrokerConnection, metadata: Metadata) -> None:
+        """Raise `ConnectionError` until the answer has lasted, and all in-sync brokers that it names agree.
+
+        A former leader that is cut off gives such an answer for any time. But its successor was in sync with it.
+        """
+        found = metadata.partitions.get(self.number, _UNKNOWN)
+        message = f"{connection} says that the leader epoch has fallen to {found.leader_epoch}"
+        self._lost_topic.reset()
+        connection.distrust()
+        self._lower_epoch.check(message)
+        for address in (metadata.brokers[each] for each in found.in_sync if each in metadata.brokers):
+            witness = await self.brokers.shared_link(address).connection()
+            if not self._has_lower_epoch(await witness.describe(self.topic)):
+                raise Unconfirmed(f"{message}, which {address} denies")
+        self._lower_epoch.check(message)  # Another answer may have contradicted it meanwhile.
+
     def _note_topic(self, connection: BrokerConnection, metadata: Metadata) -> None:
-        """Note an answer that shows the topic, or raise `Unconfirmed`."""
+        """Believe an answer that shows the topic."""
         self.loss = None
         self._lost_topic.reset()
-        found = metadata.partitions.get(self.number, PartitionMetadata(leader_id=-1))
-        if found.leader_epoch < self._epoch and metadata.topic_id == self.metadata.topic_id:
-            connection.distrust()
-            self._lower_epoch.check(f"{connection} says that the leader epoch has fallen to {found.leader_epoch}")
         self._lower_epoch.reset()
+        found = metadata.partitions.get(self.number, _UNKNOWN)
         address = metadata.brokers.get(found.leader_id)
         if address and found.leader_epoch != self._epoch:
             self.brokers.backoff.resume(address)

@@ -23,7 +23,7 @@ def run(scenario, monkeypatch):
         return clients[-1]
 
     def send(answer, token=""):
-        return sender.send(lambda *_: {"topic": answer}, FIRST, Credentials(token=token), ChangeTimeouts(1, 5))
+        return sender.send(lambda *_: {"topic": answer}, FIRST, Credentials(token=token), ChangeTimeouts(1, 2, 5))
 
     def run_at_once(_executor, function, *arguments):
         return asyncio.create_task(asyncio.sleep(0, function(*arguments)))

@@ -139,6 +139,22 @@ class TestAnswers:
             await sleep(40)
         assert (seen.ends, seen.error) == ({4}, None)
 
+    @pytest.mark.parametrize("fault", ["is_killed", "is_frozen"])
+    @in_virtual_time
+    async def test_a_former_leader_is_never_believed_while_its_successor_is_unreachable(self, world, fault):
+        async with world.open_log() as log, follow(log) as seen:
+            vars(world.ours.brokers[0]).update(stale_view=(0, 0), end=3)
+            world.ours.elect(1)
+            world.ours.append(2)
+            await sleep(5)
+            seen.ends.clear()
+            for is_lost in (True, False):
+                for broker in world.ours.brokers[1:]:
+                    setattr(broker, fault, is_lost)
+                world.ours.cut_connections()
+                await sleep(60)
+        assert (seen.position, seen.ends, seen.error) == (5, {5}, None)
+
     @pytest.mark.parametrize(("fault", "found_id"), LOSSES)
     @in_virtual_time
     async def test_a_topic_is_gone_only_if_the_answers_last(self, world, fault, found_id):
@@ -193,6 +209,15 @@ class TestAnswers:
                 assert await ask() == offset
             setattr(world.ours, boundary, 2)
             assert await ask() == 2
+
+    @in_virtual_time
+    async def test_one_answer_does_not_bring_a_lost_beginning_back(self, world):
+        world.ours.beginning = 2
+        async with world.open_log() as log:
+            assert await log.beginning() == 2
+            world.ours.beginning = 0
+            get_running_loop().call_later(0.8, setattr, world.ours, "beginning", 2)
+            assert await log.beginning() == 2
 
     @pytest.mark.parametrize("code", [KafkaError.INVALID_MSG, KafkaError.OFFSET_OUT_OF_RANGE, UNKNOWN])
     @in_virtual_time
@@ -277,10 +302,12 @@ class TestOldDisk:
             await sleep(2)
         assert (type(reading.error), reading.position) == (LogTruncated, 3)
 
+    @pytest.mark.parametrize("in_sync", [(0, 1, 2), (0, 1)], ids=["all brokers", "one stays down"])
     @in_virtual_time
-    async def test_a_lower_epoch_with_all_records_is_followed(self, world):
+    async def test_a_lower_epoch_with_all_records_is_followed(self, world, in_sync):
         world.ours.elect(1)
         async with world.open_log() as log, follow(log) as seen:
+            world.ours.in_sync, world.ours.brokers[2].is_killed = in_sync, 2 not in in_sync
             world.ours.leader_id = world.ours.epoch = 0
             await append(log)
             await sleep(1)

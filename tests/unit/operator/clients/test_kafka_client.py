@@ -141,22 +141,38 @@ class TestWrongBrokers:
 
         run(scenario)
 
-    @pytest.mark.parametrize(
-        "change",
-        [
-            lambda admin: admin.create_topic(CreateTopic("log", 1, {})),
-            lambda admin: admin.alter_topic("log", {}),
-            lambda admin: admin.delete_topic("log"),
-        ],
-    )
-    def test_no_change_goes_to_another_cluster(self, world, changes, change):
+    def test_no_topic_is_created_through_another_cluster(self, world, changes):
         async def scenario(admin):
             await admin.describe_topic("log")
             world.divert([FIRST, SECOND], world.other)
-            await change(admin)
+            await admin.create_topic(CreateTopic("log", 1, {}))
 
         run(scenario)
         assert [broker for broker, _ in changes] == [THIRD]
+
+    @pytest.mark.parametrize("address", ADDRESSES, ids=str)
+    @pytest.mark.parametrize(
+        "change", [lambda admin: admin.alter_topic("log", {}), lambda admin: admin.delete_topic("log", "ours")]
+    )
+    def test_no_topic_is_changed_while_any_address_leads_to_another_cluster(self, world, changes, change, address):
+        async def scenario(admin):
+            await admin.describe_topic("log", "ours")
+            await asyncio.sleep(1)
+            world.routes[address] = world.other, 0  # Open connections stay with the right broker.
+            with pytest.raises(KafkaUnavailable, match="another cluster"):
+                await change(admin)
+            assert not changes
+            world.repair()
+            await change(admin)
+
+        run(scenario)
+        assert len(changes) == 1
+
+    @pytest.mark.parametrize("fault", ["is_killed", "is_frozen"])
+    def test_a_dead_broker_prevents_no_change(self, world, changes, fault):
+        setattr(world.ours.brokers[2], fault, True)
+        run(lambda admin: admin.delete_topic("log", "ours"))
+        assert len(changes) == 1
 
     def test_a_topic_that_was_replaced_after_its_description_is_not_deleted(self, world, changes):
         async def scenario(admin):
