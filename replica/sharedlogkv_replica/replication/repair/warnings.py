@@ -10,7 +10,7 @@ from sharedlogkv_replica.replication.state.applied_state import AppliedState
 
 _KEEPS: Final = f"this replica may have the last copy; do not restart it, and {RESCUE_ADVICE}"
 _LACKS: Final = f"this replica lacks some data; do not restart older replicas, and {RESCUE_ADVICE}"
-_ACCEPTS: Final = "to give the data up without the operator, send `POST /loss/accept` to the admin port"
+_ACCEPTS: Final = "to give the data up without the operator, send `POST /loss/accept` as an admin of an access file"
 
 
 def describe_warnings(state: AppliedState, *, has_given_up: bool) -> dict[str, str]:
