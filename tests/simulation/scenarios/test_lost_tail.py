@@ -224,13 +224,89 @@ async def test_the_maps_go_on_when_the_right_disk_is_back(store):
 
 
 @in_modes(*WRITERS)
-async def test_a_replica_that_has_restarted_on_the_old_disk_never_serves_and_replays_the_right_disk(store):
-    keeper, restarted = store.replicas
+async def test_the_maps_go_on_when_the_right_disk_is_back_without_its_last_heartbeats(store):
+    token = await return_to_right_disk(store, lambda: get(store.replicas[0], level="linearizable"))
+    await assert_maps_go_on(store)
+    assert [await read_with(token, each) for each in store.replicas] == [200, 200]
+
+
+@in_modes(*WRITERS)
+async def test_only_a_short_tail_is_given_up_when_the_right_disk_is_back_without_it(store):
+    token = await return_to_right_disk(store, lambda: write(store, "late"))
+    await write(store, "next")
+    for each in store.replicas:
+        assert (await get(each), await read_with(token, each), await each.warnings()) == ("bob", 200, ["WritesLost"])
+        assert "at least 1 change is" in await message(each, "WritesLost")
+
+
+async def return_to_right_disk(store, append_lost_tail):
+    """Run on an old disk, and then on the right one, which lacks a tail. Return the token of a write that it has."""
     start_from_old_copy = store.broker.copy_disk()
     token = await write(store, "lock", "bob")
     await asyncio.sleep(80)
     start_from_right_copy = store.broker.copy_disk()
+    await append_lost_tail()
+    await asyncio.sleep(3)
     start_from_old_copy()
+    await assert_kept(store.replicas)
+    start_from_right_copy()
+    await asyncio.sleep(60)
+    return token
+
+
+@in_modes("Leaderless")
+async def test_a_token_stays_valid_if_only_later_barriers_are_lost(store):
+    for _ in range(2):
+        token = (await store.replicas[0].ask("GET", "/v1/kv/lock?consistency=linearizable")).header("slkv-token")
+    end = store.broker.end
+    await get(store.replicas[0], level="linearizable")
+    store.broker.lose_from(end)
+    await assert_maps_go_on(store)
+    assert [await read_with(token, each) for each in store.replicas] == [200, 200]
+
+
+@in_modes()
+async def test_a_beginning_that_is_back_is_no_loss(store):
+    with store.broker.without_beginning():
+        await asyncio.sleep(15)
+        assert [await each.warnings() for each in store.replicas] == [["BeginningLost"]] * 2
+    await asyncio.sleep(15)
+    for each in store.replicas:
+        assert ((await each.status())["map"]["lastCopy"], each.logged("stopped following the log")) == (False, [])
+
+
+@in_modes()
+async def test_records_that_were_skipped_with_the_beginning_are_read_once_they_are_back(store):
+    misled = store.replicas[1]
+    with misled.paused():
+        for number in range(3):
+            await write(store, f"key{number}")
+    with store.broker.without_beginning():
+        late = store.add_replica()
+        late.start()
+        await asyncio.sleep(15)
+        assert [each.app.replica.store.get(b"key2") for each in (misled, late)] == [None, None]
+    await asyncio.sleep(30)
+    for each in store.replicas:
+        assert (await get(each), await get(each, "key2"), await each.warnings()) == ("ada", "1", [])
+
+
+@in_modes(*WRITERS)
+async def test_a_replica_that_has_restarted_on_the_old_disk_never_serves_and_replays_the_right_disk(store):
+    await restart_on_wrong_disk(store, store.broker.copy_disk())
+
+
+@in_modes(*WRITERS)
+async def test_a_replica_that_has_restarted_on_an_empty_disk_never_serves_and_replays_the_right_disk(store):
+    await restart_on_wrong_disk(store, store.broker.empty)
+
+
+async def restart_on_wrong_disk(store, start_from_wrong_disk):
+    keeper, restarted = store.replicas
+    token = await write(store, "lock", "bob")
+    await asyncio.sleep(80)
+    start_from_right_copy = store.broker.copy_disk()
+    start_from_wrong_disk()
     await assert_kept(store.replicas)
     restarted.kill()
     restarted.start()

@@ -172,6 +172,14 @@ class Broker(MemoryBroker):
         return start_from_copy
 
     @contextmanager
+    def without_beginning(self) -> Iterator[None]:
+        """Lack all present records during the block, as if they were deleted."""
+        records, origins, begin = list(self._records), list(self._origins), self.begin
+        self.delete_before(self.end)
+        yield
+        self._records, self._origins, self.begin = records + self._records, origins + self._origins, begin
+
+    @contextmanager
     def bad_copy(self, start: Position, end: Position, *hosts: str) -> Iterator[None]:
         """Let the hosts, or else all, read from a broker that lacks the offsets from `start` up to `end`."""
         gap = range(start, end), hosts

@@ -81,6 +81,13 @@ class Evidence:
             self.damage, self.accepted_at, self.is_given_up = None, offset, not self.is_replay
             self._check.forget_marks()
 
+    def note_beginning(self, *, is_lost: bool) -> None:
+        """Set `has_lost_beginning`. It stays True while the map is detached: an emptied log begins at 0 again, too."""
+        if is_lost:
+            self.has_lost_beginning = True
+        elif self.has_lost_beginning and self.detachment is None:
+            self.has_lost_beginning, self._audited = False, None  # That audit has not read the log.
+
     def attach(self) -> None:
         """Note that the detached map follows the log again, because the log lacks none of its changes."""
         self.detachment = self._audited = None
@@ -120,6 +127,7 @@ class Evidence:
             agreed_at=check.agreed_at if is_whole else None,
             accepted_at=self.accepted_at,
             is_log_suspect=self.is_log_suspect,
+            has_found_lost_end=self.has_lost_end and self.damage is None,
             lost_end=self._lost_end,
         )
 
@@ -145,8 +153,7 @@ class Evidence:
         if self.is_given_up or self._lost_end:
             return None
         if self.has_lost_end:
-            lost_end = position if self.finding is Finding.ROLLED_BACK else 0
-            return LogDamage(log_id, self._first_offset, self.log_accepted_at, is_total=True, lost_end=lost_end)
+            return LogDamage(log_id, self._first_offset, self.log_accepted_at, is_total=True, lost_end=position)
         if self.finding is Finding.FORGOTTEN and self.detachment is None:
             return (
                 None if self.is_loss_total else LogDamage(log_id, self._first_offset, self.accepted_at, is_total=True)

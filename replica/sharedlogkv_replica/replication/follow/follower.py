@@ -19,6 +19,7 @@ Records become visible in steps, so that reads only see states that the log went
 |---|---|
 | the log is unreachable or refuses to be read, after the replay | reads are served, and the reader continues |
 | the next records were deleted with the log's beginning, after the replay | the reader continues behind them |
+| such deleted records are back | the run ends |
 | too many records are held back (`held_batches.py`) | NotReady; a replay continues from the map's position |
 | the log ends among repeated records of a copy | the map waits until the copy continues |
 | a replay fails, or a snapshot turns out to be unusable | the run ends |
@@ -354,8 +355,7 @@ class Follower:
     def _note_beginning(self) -> None:
         evidence = self.state.evidence
         if self.state.is_log_open:  # otherwise it may be the beginning of another log
-            was_lost = evidence.has_lost_beginning and self._gate.has_had_map  # an emptied log begins at 0 again
-            evidence.has_lost_beginning = was_lost or self._log_monitor.has_lost_read_records
+            evidence.note_beginning(is_lost=self._log_monitor.has_lost_read_records)
             evidence.has_missed_beginning = self._log_monitor.has_replay_missed_beginning
             self.state.judge()
 
@@ -495,9 +495,11 @@ class Follower:
 
         Raises:
             LogReplaced: the log is gone, or another log has its name.
-            LogTruncated: the log has lost records.
+            LogTruncated: the log has lost records, or has some again that the map has skipped.
         """
         while True:
+            if self._log_monitor.has_unread_records:
+                raise LogTruncated("the log has its oldest records again, and the map lacks some of them")
             self.last_active_at = asked_at = clock.monotonic()
             try:
                 self._check_id(await self._log.identify())

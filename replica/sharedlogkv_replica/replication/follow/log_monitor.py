@@ -36,6 +36,7 @@ class LogMonitor:
 
     Attributes:
         beginning: the log's first offset at the last check.
+        has_unread_records: True if the log has its beginning again, and the current map was read without it.
         on_beginning: called after each check of the beginning.
     """
 
@@ -46,6 +47,7 @@ class LogMonitor:
         self._first_offset = first_offset
         self._on_settings = on_settings
         self.beginning = first_offset
+        self.has_unread_records = False
         self.on_beginning: Callable[[], None] = lambda: None
         self._replay_beginning: Position | None = None  # the first offset that the current map could read
         self._deleted_at_replay = 0  # the log's count of deleted offsets when the replay began
@@ -55,7 +57,7 @@ class LogMonitor:
 
     def log_opened(self) -> None:
         """Note that a replay begins, and examine the log at once."""
-        self._replay_beginning = None
+        self._replay_beginning, self.has_unread_records = None, False
         self._deleted_at_replay = self._log.counters.deleted_unread_offsets
         self._opened.set()
 
@@ -131,7 +133,9 @@ class LogMonitor:
 
     async def check_beginning(self) -> None:
         """Ask the log for its first offset. Raises the errors of the log."""
+        has_skipped = self._log.counters.deleted_unread_offsets > self._deleted_at_replay  # before the answer
         before, self.beginning = self.beginning, await self._log.beginning()
+        self.has_unread_records = not self.has_lost_beginning and (has_skipped or self.has_replay_missed_beginning)
         if self._replay_beginning is None:
             self._replay_beginning = self.beginning
         self.on_beginning()

@@ -199,7 +199,8 @@ class Auditor:
         """Return whether the map still has the `trouble` of this audit, and only the log keeps it from following."""
         state = self._state
         is_detached = trouble.detachment is Detachment.RECORDS and trouble == state.evidence.trouble
-        return is_detached and state.has_map and state.is_log_open and not self._needs_replay
+        is_current = not (self._needs_replay or self._log_monitor.has_unread_records)
+        return is_detached and state.has_map and state.is_log_open and is_current
 
     async def _attach(self, trouble: Trouble, prefix: CommonPrefix | None) -> None:
         """Let the map follow the log again: from the end of `prefix`, or without one from its own position."""
