@@ -129,10 +129,14 @@ class LostRevisions:
         gaps = (*self._gaps, (min(gap[0], self._known.kept_revision), gap[1]))
         return RevisionSkip(revision, now_ms, self._known.changes, gaps[-KEPT_GAPS:])
 
-    def is_lost(self, revision: int) -> bool:
-        """Return whether the log says that it has lost the state at this revision."""
+    def is_lost(self, revision: int, *, present: int) -> bool:
+        """Return whether the log has lost the state at this revision. `present` is the map's revision.
+
+        A read-only store skips nothing, so it gives lost revisions to new states. They count once it has passed them.
+        """
         is_pending = self._reported.kept_revision < revision <= self._reported.revision
-        return is_pending or any(before < revision < after for before, after in self._gaps)
+        is_passed = self.audited.kept_revision < revision <= self.audited.revision < present
+        return is_pending or is_passed or any(before < revision < after for before, after in self._gaps)
 
     def note_audit(self, report: LossReport) -> None:
         """Note what an audit has found lost."""

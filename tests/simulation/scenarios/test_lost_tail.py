@@ -424,6 +424,19 @@ async def test_every_replica_refuses_the_tokens_of_lost_writes_also_after_a_late
             assert {token: await read_with(token, each, target) for token in tokens} == tokens
 
 
+@in_modes("ReadOnly")
+async def test_a_read_only_store_refuses_a_lost_token_once_its_log_is_longer_than_before(store):
+    kept, end = await write(store, "kept"), store.broker.end
+    lost = await write(store, "lock", "bob")
+    store.broker.lose_from(end)
+    await assert_replayed(store, 1)
+    for _ in range(2):
+        new = await write(store, "next")
+        assert await read_with(new, store.replicas[0]) == 200
+    for each in store.replicas:
+        assert [await read_with(token, each) for token in (kept, lost, new)] == [200, 410, 200]
+
+
 @in_modes("Leader")
 async def test_a_read_that_waits_for_a_lost_write_fails_and_a_watch_is_told_to_list_again(store):
     _, follower = await find_roles(store)
