@@ -129,14 +129,15 @@ class LostRevisions:
         gaps = (*self._gaps, (min(gap[0], self._known.kept_revision), gap[1]))
         return RevisionSkip(revision, now_ms, self._known.changes, gaps[-KEPT_GAPS:])
 
-    def is_lost(self, revision: int, *, present: int) -> bool:
-        """Return whether the log has lost the state at this revision. `present` is the map's revision.
+    def is_lost(self, revision: int, *, map_revision: int) -> bool:
+        """Return whether the log has lost the state at this revision.
 
-        A read-only store skips nothing, so it gives lost revisions to new states. They count once it has passed them.
+        A read-only store can't skip revisions, so it reuses the lost ones. They count as lost only once the map is
+        above all of them, because a token at the map's revision must stay valid.
         """
         is_pending = self._reported.kept_revision < revision <= self._reported.revision
-        is_passed = self.audited.kept_revision < revision <= self.audited.revision < present
-        return is_pending or is_passed or any(before < revision < after for before, after in self._gaps)
+        is_below_map = self.audited.kept_revision < revision <= self.audited.revision < map_revision
+        return is_pending or is_below_map or any(before < revision < after for before, after in self._gaps)
 
     def note_audit(self, report: LossReport) -> None:
         """Note what an audit has found lost."""

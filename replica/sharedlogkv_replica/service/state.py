@@ -77,7 +77,7 @@ class StoreState:
 
     def is_lost(self, revision: int) -> bool:
         """See `LostRevisions.is_lost`."""
-        return self._applied.lost.is_lost(revision, present=self._applied.parts.revisions.revision)
+        return self._applied.lost.is_lost(revision, map_revision=self._applied.parts.revisions.revision)
 
     def lag_ms(self) -> int:
         """See `Replica.lag_ms`."""

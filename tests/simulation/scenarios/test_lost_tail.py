@@ -275,6 +275,22 @@ async def test_a_beginning_that_is_back_is_no_loss(store):
         assert ((await each.status())["map"]["lastCopy"], each.logged("stopped following the log")) == (False, [])
 
 
+@in_modes(*WRITERS)
+async def test_the_store_goes_on_when_a_disk_has_the_beginning_again_and_lacks_the_last_heartbeats(store):
+    start_from_copy = store.broker.copy_disk()
+    await get(store.replicas[0], level="linearizable")
+    await asyncio.sleep(3)
+    store.broker.delete_before(store.broker.end)
+    await asyncio.sleep(15)
+    start_from_copy()
+    store.broker.begin = 0
+    store.broker.lose_from(store.broker.end)
+    await asyncio.sleep(15)
+    await write(store, "next")
+    for each in store.replicas:
+        assert (await get(each), await get(each, "next"), await each.warnings()) == ("ada", "1", ["WritesLost"])
+
+
 @in_modes()
 async def test_records_that_were_skipped_with_the_beginning_are_read_once_they_are_back(store):
     misled = store.replicas[1]

@@ -53,7 +53,7 @@ class MapMarks(NamedTuple):
         read_until_ms: the log's time of the map's last record. None if the map is empty, or still follows the log.
         has_lasting_record: True if the map has read a record that compaction never removes.
         is_log_suspect: True if an earlier audit has found a loss.
-        has_found_lost_end: True if this loss was only the log's end, which another disk may bring back.
+        is_only_end_lost: True if that audit has found only a lost end, and the map has applied no `LogDamage`.
         followed_until_ms: the last time at which a detached map has followed the log.
         lost_end: `LogDamage.lost_end` if the map is outdated, because it has read a log that has gone back.
     """
@@ -66,7 +66,7 @@ class MapMarks(NamedTuple):
     read_until_ms: float | None = None
     has_lasting_record: bool = False
     is_log_suspect: bool = False
-    has_found_lost_end: bool = False
+    is_only_end_lost: bool = False
     followed_until_ms: int = 0
     lost_end: int = 0
 
@@ -85,7 +85,7 @@ def judge(log: LogSums, marks: MapMarks) -> Finding:
         return Finding.EMPTIED
     if marks.lost_end and log.prefix is not None:
         return Finding.RETURNED if log.end >= marks.lost_end and log.has_all_keys else Finding.DAMAGED
-    if marks.has_found_lost_end and log.prefix is not None and log.prefix.is_undone:
+    if marks.is_only_end_lost and log.prefix is not None and log.prefix.is_undone:
         marks = marks._replace(is_log_suspect=False)
     finding = _judge_digests(log, marks)
     if log.prefix is None or finding.is_loss:

@@ -142,7 +142,8 @@ class CommonPrefix:
         surplus = self._store.key_sum.total - self._replaced_sum - self.totals[0]
         has_every_key = surplus & HASH_MASK == 0
         changes, revision, since_ms = 0, start, math.inf
-        unchanged_until: int = self.position  # if offsets are the revisions, barriers have some too
+        # Without a leader, barriers take revisions too. Their tokens stay valid up to the first lost change.
+        last_intact_revision: int = self.position
         for first in range(history.events.number_after(start), history.events.end, SLICE_EVENTS):
             if history.oldest_revision > start:  # a shortage of memory has trimmed it
                 break
@@ -153,7 +154,7 @@ class CommonPrefix:
                     surplus += 0 if previous is None else hash_entry(key, previous[0], previous[1])
                     changes += revision_of(rev) > revision
                     revision, since_ms = revision_of(rev), min(since_ms, time_of(origin))
-                unchanged_until = min(unchanged_until, revision_of(rev) - 1)
+                last_intact_revision = min(last_intact_revision, revision_of(rev) - 1)
             yield
         if has_header and start - kept_revision < TAKE_OVER_REVISIONS:  # no skip lies between them
             changes += start - kept_revision
@@ -162,7 +163,7 @@ class CommonPrefix:
         elif max(oldest_revision, history.oldest_revision) <= kept_revision:
             self.is_undone = False
         if self.is_undone and not self.revisions.is_numbered_by_leader:
-            kept_revision = unchanged_until
+            kept_revision = last_intact_revision
         self.lost = LostChanges(kept_revision, changes, math.inf if has_every_key else since_ms)
 
 

@@ -82,11 +82,12 @@ class Evidence:
             self._check.forget_marks()
 
     def note_beginning(self, *, is_lost: bool) -> None:
-        """Set `has_lost_beginning`. It stays True while the map is detached: an emptied log begins at 0 again, too."""
+        """Set `has_lost_beginning`. A detached map keeps it until an audit, because an emptied log also begins at 0."""
         if is_lost:
             self.has_lost_beginning = True
         elif self.has_lost_beginning and self.detachment is None:
-            self.has_lost_beginning, self._audited = False, None  # That audit has not read the log.
+            # Audit again: no audit scans a log that lacks its beginning.
+            self.has_lost_beginning, self._audited = False, None
 
     def attach(self) -> None:
         """Note that the detached map follows the log again, because the log lacks none of its changes."""
@@ -127,7 +128,7 @@ class Evidence:
             agreed_at=check.agreed_at if is_whole else None,
             accepted_at=self.accepted_at,
             is_log_suspect=self.is_log_suspect,
-            has_found_lost_end=self.has_lost_end and self.damage is None,
+            is_only_end_lost=self.has_lost_end and self.damage is None,
             lost_end=self._lost_end,
         )
 

@@ -145,7 +145,8 @@ class Auditor:
         if not is_truncated and self._may_attach(trouble):
             await self._attach(trouble, None)
             return None
-        if evidence.has_lost_beginning or (trouble.detachment is Detachment.MEMORY and not is_truncated):
+        lacks_beginning = evidence.has_lost_beginning and self._log_monitor.has_lost_beginning
+        if lacks_beginning or (trouble.detachment is Detachment.MEMORY and not is_truncated):
             return Finding.DAMAGED if marks.is_log_suspect else Finding.NO_LOSS  # a scan is useless, or does not fit
         sums = await self._scanner.sum_log(marks, with_prefix=is_truncated)
         await self._check_log()
@@ -153,6 +154,8 @@ class Auditor:
         if has_returned or state.evidence is not evidence:
             return None
         finding, evidence.log_accepted_at = judge(sums, marks), sums.accepted_at
+        if not (finding.is_loss or self._log_monitor.has_lost_beginning):
+            evidence.has_lost_beginning = False
         self._watch_log(sums.end if finding.is_loss and trouble.detachment else None)
         if finding is Finding.RETURNED:
             state.lost.forget_audit()

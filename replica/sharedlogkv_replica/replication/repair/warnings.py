@@ -10,7 +10,7 @@ from sharedlogkv_replica.replication.state.applied_state import AppliedState
 
 _KEEPS: Final = f"this replica may have the last copy; do not restart it, and {RESCUE_ADVICE}"
 _LACKS: Final = f"this replica lacks some data; do not restart older replicas, and {RESCUE_ADVICE}"
-_ACCEPTS: Final = "to give the data up without the operator, send `POST /loss/accept` as an admin of an access file"
+_ACCEPTS: Final = "to give the data up without the operator, send `POST /loss/accept` to the admin port as an admin"
 
 
 def describe_warnings(state: AppliedState, *, has_given_up: bool) -> dict[str, str]:
@@ -33,7 +33,7 @@ def _describe_damage(state: AppliedState) -> str:
         return "the log has lost all its records"
     if state.evidence.finding is Finding.ROLLED_BACK:
         changes = max(1, state.lost.audited.changes)
-        return f"the log has lost its end (lost transactions: at least {changes}); a disk may be old"
+        return f"the log has lost its end (lost changes: at least {changes}); a disk may be old"
     return "a replica has found that the log lacks records, so a broker has probably lost a segment or a disk"
 
 

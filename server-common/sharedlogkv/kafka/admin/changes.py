@@ -39,7 +39,7 @@ _UNANSWERED: Final = frozenset({KafkaError._TIMED_OUT, KafkaError._TRANSPORT, Ka
 
 
 class ChangeTimeouts(NamedTuple):
-    """The time after which librdkafka tries the next address of a name, of one connection, and of the whole change."""
+    """Timeouts for one IP address of a name (`setup`), for opening one connection, and for the whole change."""
 
     setup_seconds: float
     connection_seconds: float

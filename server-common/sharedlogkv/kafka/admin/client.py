@@ -176,7 +176,7 @@ class Admin:
     async def _change(self, partition: Partition, change: Change) -> None:
         """Send a change, once our own connections have proved the login, the cluster and the topic.
 
-        librdkafka names the topic only by its name, and may choose any broker. So all addresses must show its id.
+        librdkafka sends only the topic's name, and may choose any broker. So each reachable address must show the id.
         """
 
         async def probe(connection: BrokerConnection) -> Link:
@@ -196,7 +196,7 @@ class Admin:
             if partition.topic_id is not None:
                 addresses = {link.address, *partition.metadata.brokers.values()}
                 await partition.check_addresses(addresses, timeout_seconds=timeouts.connection_seconds)
-        except (ConnectionError, TopicError) as error:
+        except ConnectionError as error:
             raise NoAnswer(f"the change was not sent: {error}") from error
         await self._changes.send(change, link.address, credentials, timeouts)
 

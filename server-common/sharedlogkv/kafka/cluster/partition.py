@@ -6,8 +6,8 @@ brokers are asked in turn, and a connection must show this id before it is used.
 | answer | it is believed |
 |---|---|
 | the known topic id, with the highest leader epoch so far | at once, under any cluster id, also after a loss |
-| a lower leader epoch, as after a restore from an old disk | if it lasts (`confirmation`) at all in-sync brokers |
-| no such topic, or another topic id | if it lasts. For another cluster, the time begins once that is believed. |
+| a lower leader epoch, as from an old disk | if it lasts (`confirmation`), and then each live in-sync broker agrees |
+| no such topic, or another topic id | if it lasts. Another cluster must be confirmed first, so the times add up. |
 | another beginning or an earlier end of the log | if it lasts |
 
 No timeout tells a dead leader from a slow one, but the cluster does. So while the leader is slow, another broker is
@@ -152,15 +152,22 @@ class Partition:
             self._raise_error(metadata.error_code)
 
     async def check_addresses(self, addresses: Iterable[Address], *, timeout_seconds: float) -> None:
-        """Raise as `check` unless a new connection to each address shows the topic's id, or can't be used in time."""
+        """Run `check` on a new connection to each address. Ignore addresses that are unreachable or too slow.
+
+        Raises:
+            Unconfirmed: an address does not show the topic's id.
+        """
 
         async def check(address: Address) -> None:
+            self.brokers.backoff.resume(address)
             link = self.brokers.create_link(address)
             try:
                 async with asyncio.timeout(timeout_seconds):
                     await self.check(await link.connection())
             except (StepFailed, TimeoutError):
                 pass
+            except (ConnectionError, TopicError) as error:
+                raise Unconfirmed(f"{address} does not show the topic's id: {error}") from error
             finally:
                 link.close()
 
@@ -246,7 +253,7 @@ class Partition:
     async def _confirm_lower_epoch(self, connection: BrokerConnection, metadata: Metadata) -> None:
         """Raise `ConnectionError` until the answer has lasted, and all in-sync brokers that it names agree.
 
-        A former leader that is cut off gives such an answer for any time. But its successor was in sync with it.
+        A cut-off former leader repeats its old epoch indefinitely. Its successor is in its in-sync list, and denies it.
         """
         found = metadata.partitions.get(self.number, _UNKNOWN)
         message = f"{connection} says that the leader epoch has fallen to {found.leader_epoch}"
