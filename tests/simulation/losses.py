@@ -26,7 +26,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Set
 from contextlib import ExitStack, asynccontextmanager
 from typing import Final
 
-from sharedlogkv_replica.core.control_records import BOOKKEEPING_KEYS
+from sharedlogkv_replica.core.control_records import BATCH_HEADER_KEY, BOOKKEEPING_KEYS
 from sharedlogkv_replica.core.records import START, Position
 from tests.simulation.admin import Admin
 from tests.simulation.clients.lasting import LastingClients
@@ -273,6 +273,8 @@ class Losses:
             if loss in (Loss.MIDDLE, Loss.BAD_COPY) or (is_keeper_silent and scene.settings.has_leader):
                 check = scene.keeper.app.replica.state.digest_check
                 await self._store.until(lambda: check.matched_at >= end, "a digest")
+                if loss is Loss.BEGINNING:  # new replicas can only ask the peers that the rest of the log names
+                    await self._store.until(lambda: self._is_keeper_named(end), "a digest that names the keeper")
             scene.world.note(f"{loss}: offsets {start} to {end}; the keeper is {scene.keeper.name}")
             if self._chance.random() < 0.5:
                 broker.fault = Fault.UNREACHABLE
@@ -292,6 +294,12 @@ class Losses:
             await self._ask_stale_replicas()
             if _Fate.BEHIND in fates.values() and scene.now - began_at > scene.settings.tombstone_seconds - 2:
                 self._invariants.allowed_alarms.add("detached")  # it may have missed a deletion
+
+    def _is_keeper_named(self, start: Position) -> bool:
+        address = f'"{self._scene.keeper.address}:'.encode()
+        return any(
+            at >= start and key == BATCH_HEADER_KEY and address in value for at, key, value, _ in self._broker.records
+        )
 
     def _choose_fates(self, *, must_all_know: bool) -> dict[Replica, _Fate]:
         scene, chance = self._scene, self._chance
