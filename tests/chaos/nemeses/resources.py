@@ -17,14 +17,23 @@ from tests.support.replica.memory_limit import memory_limit, stalled_clients
 
 _QUOTA_BYTES_PER_SECOND: Final = 3000  # more than the heartbeats need, and less than the clients write
 _QUOTA_SECONDS: Final = 20.0
+_ZONE_MOVE: Final = b"the leader hands over to a replica in the zone of the partition's broker"
 _MEMORY_LIMIT_BYTES: Final = 128 << 20
 _WATCHERS: Final = 1500
 _VALUE_BYTES: Final = 150_000
 
 
 async def limit_producer_quota(scene: Scene) -> str:
-    """Give the replicas a producer quota below their clients' writes. They must say so, and keep their leader."""
-    term = scene.watch.term
+    """Give the replicas a producer quota below their clients' writes. They must say so, and keep their leader.
+
+    An earlier nemesis may have left the leader in another zone than the broker. Its planned move does not count.
+    """
+
+    def count_unplanned_terms() -> int:
+        moves = sum(replica.output.read_bytes().count(_ZONE_MOVE) for replica in scene.replicas)
+        return len(scene.watch.claims) - moves
+
+    term, unplanned_terms = scene.watch.term, count_unplanned_terms()
 
     def find_throttled() -> list[Replica]:
         warnings = {replica: replica.status()["warnings"] for replica in scene.replicas}
@@ -41,7 +50,7 @@ async def limit_producer_quota(scene: Scene) -> str:
         await asyncio.sleep(_QUOTA_SECONDS)
     finally:
         await set_quota(bytes_per_second=None)
-    if scene.watch.term != term:
+    if count_unplanned_terms() > unplanned_terms:
         scene.breaches.append(f"a producer quota has ended the term {term}")
     await scene.until_steady()
     return f"{throttled[0].name} reported the quota"
