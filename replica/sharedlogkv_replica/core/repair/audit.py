@@ -53,7 +53,7 @@ class MapMarks(NamedTuple):
         read_until_ms: the log's time of the map's last record. None if the map is empty, or still follows the log.
         has_lasting_record: True if the map has read a record that compaction never removes.
         is_log_suspect: True if an earlier audit has found a loss.
-        is_only_end_lost: True if that audit has found only a lost end, and the map has applied no `LogDamage`.
+        is_only_end_lost: True if the last audit has found only a lost end, and the map has applied no `LogDamage`.
         followed_until_ms: the last time at which a detached map has followed the log.
         lost_end: `LogDamage.lost_end` if the map is outdated, because it has read a log that has gone back.
     """

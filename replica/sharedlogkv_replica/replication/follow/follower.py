@@ -19,7 +19,7 @@ Records become visible in steps, so that reads only see states that the log went
 |---|---|
 | the log is unreachable or refuses to be read, after the replay | reads are served, and the reader continues |
 | the next records were deleted with the log's beginning, after the replay | the reader continues behind them |
-| such deleted records are back | the run ends |
+| the log has its beginning again, and the map has skipped it | the run ends |
 | too many records are held back (`held_batches.py`) | NotReady; a replay continues from the map's position |
 | the log ends among repeated records of a copy | the map waits until the copy continues |
 | a replay fails, or a snapshot turns out to be unusable | the run ends |
@@ -495,7 +495,7 @@ class Follower:
 
         Raises:
             LogReplaced: the log is gone, or another log has its name.
-            LogTruncated: the log has lost records, or has some again that the map has skipped.
+            LogTruncated: the log has lost records, or records that the map has skipped are back.
         """
         while True:
             if self._log_monitor.has_unread_records:

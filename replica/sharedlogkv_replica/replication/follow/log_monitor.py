@@ -133,7 +133,8 @@ class LogMonitor:
 
     async def check_beginning(self) -> None:
         """Ask the log for its first offset. Raises the errors of the log."""
-        has_skipped = self._log.counters.deleted_unread_offsets > self._deleted_at_replay  # before the answer
+        # Count first: an answer says nothing about records that the reader skips after the question.
+        has_skipped = self._log.counters.deleted_unread_offsets > self._deleted_at_replay
         before, self.beginning = self.beginning, await self._log.beginning()
         self.has_unread_records = not self.has_lost_beginning and (has_skipped or self.has_replay_missed_beginning)
         if self._replay_beginning is None:

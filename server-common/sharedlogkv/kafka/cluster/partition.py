@@ -8,7 +8,7 @@ brokers are asked in turn, and a connection must show this id before it is used.
 | the known topic id, with the highest leader epoch so far | at once, under any cluster id, also after a loss |
 | a lower leader epoch, as from an old disk | if it lasts (`confirmation`), and then each live in-sync broker agrees |
 | no such topic, or another topic id | if it lasts. Another cluster must be confirmed first, so the times add up. |
-| another beginning or an earlier end of the log | if it lasts |
+| a changed first offset, or a lower high watermark | if it lasts |
 
 No timeout tells a dead leader from a slow one, but the cluster does. So while the leader is slow, another broker is
 asked who leads. The wait ends as soon as it names another leader.
