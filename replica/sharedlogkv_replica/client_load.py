@@ -8,7 +8,7 @@ from sharedlogkv_replica.service.service import Service
 
 def measure_client_load(service: Service, ports: PortCounters, mover: ClientMover) -> ClientLoad:
     """Return the present figures."""
-    watch_memory = service.watches.memory
+    watch_memory, shares = service.watches.memory, mover.measure_shares()
     return ClientLoad(
         served_requests=service.counters.count_served(ports.count_responses()),
         served_writes=sum(service.counters.write_seconds.counts),
@@ -21,5 +21,7 @@ def measure_client_load(service: Service, ports: PortCounters, mover: ClientMove
             watch_memory.total / max(1, watch_memory.find_capacity()),
         ),
         user_occupancy=service.guard.measure_user_occupancy(),
-        heaviest_share=mover.measure_heaviest_share(),
+        heaviest_share=max(shares.values(), default=0.0),
+        pinned_share=sum(share * connection.measure_pinned_share() for connection, share in shares.items()),
+        unresumable_streams=sum(connection.has_unresumable_stream() for connection in shares),
     )

@@ -385,6 +385,10 @@ paths:
         - $ref: "#/components/parameters/previous"
         - $ref: "#/components/parameters/progress"
         - $ref: "#/components/parameters/lastEventId"
+        - name: SLKV-Resumes
+          in: header
+          description: The client resumes the watch when it ends. Only then may the store move it to another replica.
+          schema: {type: string, enum: ["true"]}
         - $ref: "#/components/parameters/consistency"
         - $ref: "#/components/parameters/maxLag"
         - $ref: "#/components/parameters/timeout"

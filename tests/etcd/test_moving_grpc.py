@@ -7,7 +7,7 @@ import pytest
 import pytest_asyncio
 
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
-from tests.integration.replica.moving_replica import ALL, moving_replica
+from tests.integration.replica.moving_replica import BY_LOAD, moving_replica
 from tests.support.eventually import eventually
 from tests.support.replica.etcd import METHODS
 
@@ -44,7 +44,7 @@ async def test_grpc_moves_its_new_calls_and_keeps_keepalives_and_waiting_locks(r
             for _ in range(4):
                 writers.create_task(write())
             for accepted in range(counters.accepted_connections, counters.accepted_connections + 3):
-                await replica.move(ALL)
+                await replica.move(BY_LOAD)
                 await eventually(lambda accepted=accepted: counters.accepted_connections > accepted)
                 await put(pb.PutRequest(key=b"k"))
             is_done.set()

@@ -83,7 +83,7 @@ class WatchConnection:
             "previous": "true" if selection.previous else None,
             "progress": f"{selection.progress_seconds}s",
         }
-        answer = await transport.open_stream(Request("GET", "/v1/watch", query))
+        answer = await transport.open_stream(Request("GET", "/v1/watch", query, {"SLKV-Resumes": "true"}))
         try:
             return cls(answer, selection.progress_seconds)
         except BaseException:

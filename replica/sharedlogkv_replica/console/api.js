@@ -138,7 +138,8 @@ export class Api {
     const stop = new AbortController();
     let silence = setTimeout(() => stop.abort(), SILENCE_MS);
     try {
-      const response = await this.#send(path, query, { signal: AbortSignal.any([signal, stop.signal]) });
+      const headers = { "SLKV-Resumes": "true" };
+      const response = await this.#send(path, query, { headers, signal: AbortSignal.any([signal, stop.signal]) });
       const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
       for (let rest = ""; ;) {
         const { value: text } = await reader.read().catch(() => ({}));

@@ -2,12 +2,21 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from enum import Enum, auto
 from typing import Final, TypeVar
 
 MIN_RELIEF: Final = 0.02
 """No connections are ended for less than this share of the load. So quiet watches stay beside a heavy connection."""
 
 Connection = TypeVar("Connection")
+
+
+class Cause(Enum):
+    """The cause of a move: too much load, too many connections, or a client that has arrived during a move."""
+
+    LOAD = auto()
+    COUNT = auto()
+    BOUNCE = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,7 +28,7 @@ class MoveRequest:
         is_by_count: `share` is a share of the open connections instead, because the replica is nearly full.
         max_share: a connection with a larger share of the load stays, because it would overload its next replica.
         limit: the largest number of connections to choose.
-        bounces: the largest number of new connections that the replica also ends during the move.
+        bounces: the largest number of new connections that the replica also ends during the move, or replaces.
     """
 
     share: float
@@ -42,6 +51,14 @@ def choose_by_load(shares: Mapping[Connection, float], request: MoveRequest) -> 
             chosen.append(connection)
             missing -= shares[connection]
     return chosen
+
+
+def list_substitutes(shares: Mapping[Connection, float], request: MoveRequest) -> list[Connection]:
+    """Return the connections that may go in place of a new one, whose load is unknown. The most typical one is last."""
+    if not request.is_by_count:
+        shares = {connection: share for connection, share in shares.items() if 0 < share <= request.max_share}
+    mean = sum(shares.values()) / max(1, len(shares))
+    return sorted(shares, key=lambda connection: -abs(shares[connection] - mean))
 
 
 def choose_by_count(shares: Mapping[Connection, float], request: MoveRequest, *, open_count: int) -> list[Connection]:

@@ -22,6 +22,7 @@ from sharedlogkv_replica.grpc_server.call import Api, CallContext
 from sharedlogkv_replica.grpc_server.connection import Http2Connection
 from sharedlogkv_replica.grpc_server.framing import ANONYMOUS_LIMIT_BYTES
 from sharedlogkv_replica.grpc_server.header_filter import PREFACE, HeaderFilter, Violation
+from sharedlogkv_replica.grpc_server.libraries import GO_CLIENT_FIELD, USER_AGENT_FIELD
 from sharedlogkv_replica.grpc_server.stream import GRPC_FIELDS, is_grpc
 from sharedlogkv_replica.http_server.connection import HttpConnection
 from sharedlogkv_replica.http_server.server import HttpServer
@@ -62,6 +63,7 @@ class EtcdPort(HttpServer):
         self._context = CallContext(api, transfers, limits)
         self._gateway = Gateway(self._context, find_health_problem)
         self._http2_fields = GRPC_FIELDS | api.metadata_names | HTTP2_FIELDS | self._gateway.call_fields
+        self._http2_fields |= {USER_AGENT_FIELD, GO_CLIENT_FIELD}
         super().__init__(ServerState(self._gateway, limits, api.guard.clock, counters, transfers=transfers))
         self.state.restate_problem = restate_problem
 

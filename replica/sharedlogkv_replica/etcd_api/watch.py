@@ -92,7 +92,6 @@ class WatchHandlers:
         """Serve a stream until it is cancelled. It goes on after the client's half-close."""
         stream = _Stream(self, call)
         call.on_message, call.on_writable, call.on_cancel = stream.receive, stream.resume, stream.close
-        call.can_resume = stream.can_resume
 
     def encode(self, watcher: Watcher, changes: list[Changes], options: int) -> EncodedEvents:
         """Return the encoded `changes` of a watcher.
@@ -122,7 +121,6 @@ class _StreamWatch:
         options: bits of `watch_events.py`.
         first_progress_revision: there is no progress response before the map has this revision.
         compacted_start: its start, if that was the revision of `Compact` when it was created; otherwise 0.
-        resumes_after: the revision after which its client would resume it.
         is_catching_up: True until a watch from the past has first got all events.
         was_quiet: True if it has sent no event in the present interval of `progress_notify`.
     """
@@ -134,7 +132,6 @@ class _StreamWatch:
         self.options: Final = options
         self.first_progress_revision: Final = first_progress_revision
         self.compacted_start = 0
-        self.resumes_after: int = watcher.revision
         self.is_catching_up = not watcher.is_current
         self.was_quiet = True
 
@@ -270,17 +267,6 @@ class _Stream:
         self._waiting.clear()
         self._hold(None)
 
-    def can_resume(self) -> bool:
-        """Return whether the history reaches back to the last revision that the client knows of each watch.
-
-        etcd's Go client resumes a watch without events one revision earlier.
-        """
-        find_oldest_start = self._service.watches.find_oldest_start
-        return all(
-            watch.resumes_after > find_oldest_start(with_previous=bool(watch.options & WITH_PREVIOUS))
-            for watch in self._watches.values()
-        )
-
     # --- turns ---
 
     def _notice(self, watch: _StreamWatch) -> None:
@@ -353,7 +339,6 @@ class _Stream:
             revision = self._service.state.revision
             if watch.was_quiet and revision >= watch.first_progress_revision:
                 self._call.send(self._headers.encode(revision) + watch.encoded_id)
-                watch.resumes_after = revision
             watch.was_quiet = True
             watcher.request_progress(self._handlers.progress_seconds)
 
@@ -367,7 +352,7 @@ class _Stream:
         for revision, parts in encoded.responses:
             header = self._headers.encode(watch.watcher.revision if watch.is_catching_up else revision)
             self._call.send_in_parts([header, watch.encoded_id, *parts])
-            watch.was_quiet, watch.resumes_after = False, revision
+            watch.was_quiet = False
         if encoded.size_bytes >= LARGE_BYTES:
             self._hold(encoded)
             self._call.wake()  # `resume` gives it back

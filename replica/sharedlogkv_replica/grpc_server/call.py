@@ -206,15 +206,14 @@ class RpcCall(Call):
             not read the responses.
         on_half_close: set by the handler: called after the last message of a client that streams.
         on_writable: set by the handler: called as long work some time after `may_send` has returned False.
-        can_resume: set by the handler of watches: returns whether the client could continue at another replica.
         on_sweep: set by the handler: gets the call at each sweep of the timeouts. Its error ends the call.
         on_cancel: set by the handler: called if anything but its own `respond`, `finish` or `fail` ends the call: the
             client, the deadline, a stop of the server, a shortage of memory, or an error that a callback raises.
     """
 
     __slots__ = (
-        "_abandonable", "_context", "_decision", "_job", "_then", "authority", "can_resume", "carrier", "held_bytes",
-        "is_ended", "is_input_paused", "is_working", "metadata", "on_cancel", "on_half_close", "on_message", "on_sweep",
+        "_abandonable", "_context", "_decision", "_job", "_then", "authority", "carrier", "held_bytes", "is_ended",
+        "is_input_paused", "is_working", "metadata", "on_cancel", "on_half_close", "on_message", "on_sweep",
         "on_writable", "route", "tenant",
     )  # fmt: skip
 
@@ -230,7 +229,6 @@ class RpcCall(Call):
         self.on_message: Callable[[bytes], None] | None = None
         self.on_half_close: Callable[[], None] | None = None
         self.on_writable: Callable[[], None] | None = None
-        self.can_resume: Callable[[], bool] | None = None
         self.on_sweep: Callable[[RpcCall], None] | None = None
         self.on_cancel: Callable[[], None] | None = None
         self._context = context
@@ -375,11 +373,6 @@ class RpcCall(Call):
         elif self.on_sweep is not None:
             self.run(functools.partial(self.on_sweep, self))
 
-    @property
-    def is_resumable(self) -> bool:
-        """True if the call has watches that its client could now continue at another replica."""
-        return self.can_resume is not None and self.can_resume()
-
     def stop(self) -> None:
         """End the call if it may stay open for any time, because its connection is about to end."""
         if self.route.is_long and not self.is_ended:
@@ -473,7 +466,6 @@ class RpcCall(Call):
         ended_calls[code] = ended_calls.get(code, 0) + 1
         self.on_message = self.on_half_close = self.on_writable = self.on_cancel = None
         self.on_sweep = None
-        self.can_resume = None
         if self._decision is not None:
             self._decision.cancel()
         if self._abandonable is not None:

@@ -26,10 +26,12 @@ from sharedlogkv_replica.aio.half_close import half_close
 from sharedlogkv_replica.aio.listener import Listener
 from sharedlogkv_replica.aio.long_work import SLICE_SECONDS
 from sharedlogkv_replica.core.health.memory_budget import Shortage
+from sharedlogkv_replica.core.moves import Cause
 from sharedlogkv_replica.grpc_server.call import CallContext, RpcCall
 from sharedlogkv_replica.grpc_server.header_decoder import Fields
 from sharedlogkv_replica.grpc_server.http2 import Http2
 from sharedlogkv_replica.grpc_server.intake import Http2Stream, Intake
+from sharedlogkv_replica.grpc_server.libraries import GO_CLIENT_FIELD, USER_AGENT_FIELD, survives_goaway
 from sharedlogkv_replica.grpc_server.output import Http2Output
 from sharedlogkv_replica.grpc_server.status import CANCELLED, StatusError
 from sharedlogkv_replica.grpc_server.stream import GrpcStream, is_grpc
@@ -45,10 +47,11 @@ MIN_CALLS: Final = 100
 """Number of calls that a connection may have in any shortage of memory."""
 MAX_CONTROL_FRAMES: Final = 1000
 """Limit of the PING and SETTINGS frames between two sweeps, beyond one for each write with a response."""
+YOUNG_SECONDS: Final = 5.0
+"""A new connection stays for longer than a move takes, and shorter than the pause between two moves."""
 
 _CHUNK_BYTES: Final = 4096  # at most about a hundred requests
 _UNANSWERED_BYTES: Final = 256 * 1024
-_RECENT_CALL_SECONDS: Final = 1.0
 _GONE: Final = StatusError(CANCELLED, "context canceled")
 
 
@@ -88,6 +91,8 @@ class Http2Connection(ServedConnection):
         self._intake = Intake(context, self._output, server.counters, session)
         self._streams: dict[int, Http2Stream] = {}
         self._orphans: list[RpcCall] = []  # cancelled calls whose writes go on
+        self._user_agent = b""  # of the latest request
+        self._resumes_streams = True  # all requests have come from etcd's Go client
 
         self._unparsed = b""
         self._parsed_bytes = 0  # of `_unparsed`
@@ -97,7 +102,7 @@ class Http2Connection(ServedConnection):
         self._control_frames = 0
 
         self._has_settings = self._is_pinged = self._is_ending = self._has_final_goaway = False
-        self._heard_at = self._unread_since = self._began_at = self._called_at = server.clock.now
+        self._heard_at = self._unread_since = self._began_at = server.clock.now
         self._taken_bytes = 0  # `Http2Output.taken_bytes` at the last sweep
         self._went_away_at: float | None = None
         self._closed_at: float | None = None
@@ -163,7 +168,8 @@ class Http2Connection(ServedConnection):
         stream = GrpcStream(intake, stream_id, fields) if is_grpc(fields) else self._open(intake, stream_id, fields)
         self._streams[stream_id] = stream
         self._ledger.work += MESSAGE_WORK
-        self._called_at = self._clock.now
+        self._user_agent = fields.get(USER_AGENT_FIELD, b"")
+        self._resumes_streams = self._resumes_streams and GO_CLIENT_FIELD in fields
         if self._server.draining:
             self._go_away()
         calls = len(self._streams) + len(self._orphans)
@@ -346,31 +352,38 @@ class Http2Connection(ServedConnection):
         for stream in list(self._streams.values()):
             stream.stop()
 
-    def can_move(self) -> bool:
+    def measure_pinned_share(self) -> float:
+        """See `ServedConnection`. The long calls always stay."""
+        ledger = self._ledger
+        return ledger.stream_work / max(1, ledger.stream_work + ledger.unary_work) if self._may_go_away() else 1.0
+
+    def has_unresumable_stream(self) -> bool:
         """See `ServedConnection`."""
-        if self._closed_at is not None:
+        return not self._resumes_streams and self._has_long_call()
+
+    def is_too_young(self) -> bool:
+        """See `ServedConnection`. grpc-js repeats a call that a GOAWAY has refused, but only once."""
+        return self._clock.now - self._began_at < YOUNG_SECONDS
+
+    def can_move(self, cause: Cause) -> bool:
+        """See `ServedConnection`. A move of a connection with a long call frees no connection."""
+        if self._went_away_at is not None or self._closed_at is not None or not self._may_go_away():
             return False
-        if self._went_away_at is not None:
-            return bool(self._list_resumable_calls())
+        return not (self.is_too_young() or (cause is Cause.COUNT and self._has_long_call()))
+
+    def move(self) -> None:
+        """See `ServedConnection`. Only new calls move."""
+        self._go_away()
+
+    def _may_go_away(self) -> bool:
         # Open calls keep this connection, so its user must have room for a second one.
         usage = self._session.usage
-        return not (self._streams and usage is not None and 0 < usage.connection_limit < 2 * usage.connections)
+        lacks_room = bool(self._streams) and usage is not None and 0 < usage.connection_limit < 2 * usage.connections
+        return survives_goaway(self._user_agent) and not lacks_room
 
-    def move(self, *, ends_watches: bool) -> bool:
-        """See `ServedConnection`. After a recent call, the watches stay, because moving new calls may be enough."""
-        if not self.can_move():
-            return False
-        is_first = self._went_away_at is None
-        self._go_away()
-        is_quiet = self._clock.now - self._called_at > _RECENT_CALL_SECONDS
-        watches = self._list_resumable_calls() if ends_watches and (is_quiet or not is_first) else []
-        for call in watches:
-            call.stop()
-        return is_first or bool(watches)
-
-    def _list_resumable_calls(self) -> list[RpcCall]:
-        calls = [stream.find_call() for stream in self._streams.values()]
-        return [call for call in calls if call is not None and call.is_resumable]
+    def _has_long_call(self) -> bool:
+        calls = (stream.find_call() for stream in self._streams.values())
+        return any(call is not None and call.route.is_long for call in calls)
 
     def _has_unanswered_write(self) -> bool:
         return any(stream.is_working for stream in self._streams.values())

@@ -28,6 +28,7 @@ from sharedlogkv_replica.grpc_server.status import (
     UNIMPLEMENTED,
     StatusError,
 )
+from sharedlogkv_replica.ports.ledger import MESSAGE_WORK
 
 GRPC_FIELDS: Final = frozenset(
     b":method :path :authority host content-type grpc-timeout grpc-encoding token authorization".split()
@@ -136,6 +137,8 @@ class GrpcStream(Http2Stream):
         size_bytes = self.responder.send(parts)
         if is_last:
             self._end_response(size_bytes)
+        elif self._call.route.is_long:
+            self._intake.output.ledger.stream_work += MESSAGE_WORK + size_bytes
 
     def write_lazily(self, size_bytes: int, pieces: Iterator[bytes], held_bytes: int) -> None:
         """See `Carrier`."""
@@ -164,6 +167,7 @@ class GrpcStream(Http2Stream):
     # --- helpers ---
 
     def _end_response(self, size_bytes: int) -> None:
+        self._intake.output.ledger.unary_work += MESSAGE_WORK + size_bytes
         self._count_unread(size_bytes)
         self.responder.end()
         self._end_call(200)

@@ -28,6 +28,7 @@ from typing import Final, cast
 from sharedlogkv_replica.aio.completion import FutureLike
 from sharedlogkv_replica.aio.listener import Listener
 from sharedlogkv_replica.core.health.memory_budget import LARGE_BYTES, Shortage
+from sharedlogkv_replica.core.moves import Cause
 from sharedlogkv_replica.errors import Undecided
 from sharedlogkv_replica.http_server import cors
 from sharedlogkv_replica.http_server.header_cache import HeaderCache
@@ -656,22 +657,28 @@ class HttpConnection(ServedConnection):
             self._close()
         self._end_long_waits()
 
-    def can_move(self) -> bool:
+    def measure_pinned_share(self) -> float:
         """See `ServedConnection`."""
-        if self._stream is not None:
-            return self._stream.is_resumable and not self._is_ending
-        return self._parser.phase != CLOSED and not (self._parser.closes_after_next or self._is_pipelined)
+        return 1.0 if self._is_pipelined or self.has_unresumable_stream() else 0.0
 
-    def move(self, *, ends_watches: bool) -> bool:
-        """See `ServedConnection`. An idle connection stays until its next response: a write may be on its way."""
-        if not self.can_move():
+    def has_unresumable_stream(self) -> bool:
+        """See `ServedConnection`."""
+        return self._stream is not None and not self._stream.is_resumable
+
+    def can_move(self, cause: Cause) -> bool:
+        """See `ServedConnection`. A watch is not bounced, because its client waits longer before each attempt."""
+        if self.measure_pinned_share():
             return False
+        if self._stream is not None:
+            return cause is not Cause.BOUNCE and not self._is_ending
+        return self._parser.phase != CLOSED and not self._parser.closes_after_next
+
+    def move(self) -> None:
+        """See `ServedConnection`. An idle connection stays until its next response: a write may be on its way."""
         if self._stream is None:
             self._parser.closes_after_next = True
-            return True
-        if ends_watches:
+        else:
             self.finish()
-        return ends_watches
 
     def _has_unanswered_write(self) -> bool:
         return any(_is_unanswered_write(request) for request in self._in_progress.values())

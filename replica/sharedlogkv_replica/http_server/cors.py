@@ -25,8 +25,8 @@ _RESPONSE_HEADERS: Final = (
 )
 _PREFLIGHT_HEADERS: Final = (
     b"Access-Control-Allow-Methods: %b\r\n"
-    b"Access-Control-Allow-Headers: "
-    b"Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, SLKV-Token\r\n"
+    b"Access-Control-Allow-Headers: Authorization, Content-Type, "
+    b"Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, SLKV-Resumes, SLKV-Token\r\n"
     b"Access-Control-Max-Age: 600\r\n"
 )
 

@@ -25,7 +25,7 @@ class Stream(Protocol):
 
     @property
     def is_resumable(self) -> bool:
-        """True for a watch that its client could now continue at another replica."""
+        """True for a watch that its client is known to continue at another replica."""
         ...
 
     @property

@@ -5,7 +5,8 @@ from abc import abstractmethod
 from typing import Final
 
 from sharedlogkv_replica.aio.listener import reset
-from sharedlogkv_replica.ports.ledger import TransferLedger, decay
+from sharedlogkv_replica.core.moves import Cause
+from sharedlogkv_replica.ports.ledger import TransferLedger
 from sharedlogkv_replica.ports.state import PortState
 
 UNCOUNTED_BYTES: Final = 4096
@@ -47,18 +48,27 @@ class ServedConnection(asyncio.Protocol):
 
     def decay_work(self) -> None:
         """Let the work so far count less; called every `Limits.sweep_seconds`."""
-        self._ledger.work = decay(self._ledger.work)
+        self._ledger.decay()
 
     @abstractmethod
-    def can_move(self) -> bool:
-        """Return whether `move` with `ends_watches` would change anything."""
+    def measure_pinned_share(self) -> float:
+        """Return the share of `work` that no move takes away, because the client is not known to survive that."""
 
     @abstractmethod
-    def move(self, *, ends_watches: bool) -> bool:
-        """Make the client connect again, without a failed request. Return False if this has changed nothing.
+    def has_unresumable_stream(self) -> bool:
+        """Return whether `finish` would end a watch or another long call that its client is not known to resume."""
 
-        Unlike `finish`, this ends no lock's wait, no stream of keepalives, and no watch that could not resume.
-        """
+    def is_too_young(self) -> bool:
+        """Return whether the connection must stay for now, because it may carry a request that has just moved."""
+        return False
+
+    @abstractmethod
+    def can_move(self, cause: Cause) -> bool:
+        """Return whether a move for this cause is safe now, and would help."""
+
+    @abstractmethod
+    def move(self) -> None:
+        """Make the client connect again, without a failed request. Call it only if `can_move` is True."""
 
     @abstractmethod
     def sweep(self) -> None:

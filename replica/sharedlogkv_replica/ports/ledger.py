@@ -18,16 +18,19 @@ class TransferLedger:
 
     Attributes:
         work: estimates the connection's recent CPU time: its sent bytes, and `MESSAGE_WORK` for each message.
+        unary_work, stream_work: the same for gRPC's responses alone, of unary calls and of long streams.
     """
 
-    __slots__ = ("_held_bytes", "_reserved_bytes", "_session", "_tenant", "_transfers", "work")
+    __slots__ = (
+        "_held_bytes", "_reserved_bytes", "_session", "_tenant", "_transfers", "stream_work", "unary_work", "work",
+    )  # fmt: skip
 
     def __init__(self, transfers: Transfers, session: Session) -> None:
         self._transfers = transfers
         self._session = session
         self._tenant = NO_TENANT  # the bytes count in the share of this tenant
         self._held_bytes = self._reserved_bytes = 0
-        self.work = 0
+        self.work = self.unary_work = self.stream_work = 0
 
     @property
     def tenant(self) -> str:
@@ -53,6 +56,10 @@ class TransferLedger:
             self._transfers.on_large_output()
         if self._session.tenant:
             self._transfers.read_limiter.count(size_bytes, self._session.tenant)
+
+    def decay(self) -> None:
+        """Let the work so far count less."""
+        self.work, self.unary_work, self.stream_work = decay(self.work), decay(self.unary_work), decay(self.stream_work)
 
     def count(self, size_bytes: int) -> None:
         """Count memory that only this connection holds. A negative size gives it back."""

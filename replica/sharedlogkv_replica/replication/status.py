@@ -56,6 +56,8 @@ Fields:
     load.occupancy: The used share of the room for connections or for watches, whichever is larger.
     load.userOccupancy: The largest share of its `limits.connections` that a user has open.
     load.heaviestShare: The estimated share of the recent work that the busiest connection has caused.
+    load.pinnedShare: The estimated share of the recent work that can't move to another replica.
+    load.unresumableStreams: Connections with a watch or another long call that the client is not known to resume.
     store.id, store.name: The store as its backups name it.
     store.revision, store.oldestRevision: The last change, and the oldest revision from which a watch can begin here.
     store.skippedTo: The revision to which the store has skipped after a loss.

@@ -140,13 +140,9 @@ class WatchService:
 
     def find_restart(self, gone: HistoryGone, *, with_previous: bool) -> int:
         """Return the oldest revision after which `open_whole` can start a watch that has ended with `gone`."""
-        return max(gone.oldest_revision, self.find_oldest_start(with_previous=with_previous))
-
-    def find_oldest_start(self, *, with_previous: bool) -> int:
-        """Return the oldest revision after which `open_whole` can start a watch of any range."""
         history = self.history
         oldest = history.oldest_exact_revision if with_previous else history.oldest_revision
-        return max(oldest, self._replica.state.parts.compact_revision - 1)
+        return max(gone.oldest_revision, oldest, self._replica.state.parts.compact_revision - 1)
 
     def can_afford(self, size_bytes: int) -> bool:
         """Return whether one message may take this much memory."""

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 
+from sharedlogkv_replica.grpc_server.connection import Http2Connection
 from sharedlogkv_replica.replication.status import build_status
 from tests.integration.etcd_api.test_replicas import running
 from tests.support.eventually import eventually
@@ -10,6 +11,7 @@ from tests.support.replica.access import bearer, write_open_access_file
 from tests.support.replica.http import Client
 
 ALL = "share=1&by=count"
+BY_LOAD = "share=1"
 
 
 class Moving:
@@ -40,6 +42,13 @@ class Moving:
         return await admin.ask("POST", f"/connections/move?{query}", authorization=bearer("admin"))
 
     async def move(self, query):
+        """Like `move_now`, but the present connections are no longer too young."""
+        for connection in self.app.etcd.list_connections():
+            if isinstance(connection, Http2Connection):
+                connection._began_at -= 3600
+        return await self.move_now(query)
+
+    async def move_now(self, query):
         """Return the number of chosen connections, once all of them are moving."""
         before, chosen = self.load["movedConnections"], int((await self.ask(query)).body)
         await eventually(lambda: self.load["movedConnections"] >= before + chosen)

@@ -1,20 +1,28 @@
 """`POST /connections/move` ends connections of both protocols, and no client loses anything."""
 
+import asyncio
+import contextlib
+import json
+import socket
+
 import pytest
 import pytest_asyncio
+import websocket
 
+from sharedlogkv.client import Store
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
-from sharedlogkv_replica.grpc_server.status import UNAVAILABLE
 from sharedlogkv_replica.replication.status import build_status
 from tests.integration.etcd_api.test_replicas import running
 from tests.integration.http.watch_stream import changes_of, open_watch
-from tests.integration.replica.moving_replica import ALL, moving_replica
+from tests.integration.replica.moving_replica import ALL, BY_LOAD, moving_replica
 from tests.support.eventually import eventually
 from tests.support.replica.access import build_policy, build_user, token_of
-from tests.support.replica.etcd import GatewayClient, GrpcClient, refused
+from tests.support.replica.etcd import GatewayClient, GrpcClient
 from tests.support.replica.http import request
 
 pytestmark = pytest.mark.asyncio
+
+GRPC_LIBRARY = {"user-agent": "grpc-node-js/1.13"}
 
 
 @pytest_asyncio.fixture
@@ -62,30 +70,95 @@ async def test_only_the_allowed_number_of_new_connections_is_bounced(replica, mo
     assert [(await each.ask("GET", "/v1/kv/key")).header("connection") for each in clients] == [None, "close", None]
 
 
-async def test_an_http_watch_ends_without_an_error_and_resumes(replica):
-    watch = await open_watch(await replica.connect())
-    assert watch.head.header("connection") == "close"
+@pytest.mark.parametrize(
+    "headers", [{"slkv_resumes": "true"}, {"accept": "text/event-stream", "origin": "http://test"}]
+)
+async def test_an_http_watch_ends_without_an_error_if_its_client_resumes_it(replica, headers):
+    client = await replica.connect()
+    await client.send(request("GET", "/v1/watch", **headers))
+    assert (await client.reply()).header("connection") == "close"
+    await eventually(lambda: not replica.load["unresumableStreams"])
     assert await replica.move(ALL) == 1
-    assert await watch.rest() == ([], None)
+    assert (await client.ended()).endswith(b"0\r\n\r\n")
+
+
+@pytest.mark.parametrize("query", [ALL, BY_LOAD])
+async def test_the_http_watch_of_an_unknown_client_stays_and_is_reported(replica, query):
+    watch = await open_watch(await replica.connect())
+    events = await replica.connect()
+    await events.send(request("GET", "/v1/watch", accept="text/event-stream"))
+    assert (await events.reply()).status == 200
+    assert (await replica.move(query), replica.load["unresumableStreams"]) == (0, 2)
     revision = (await (await replica.connect()).ask("PUT", "/v1/kv/key", body=b"2")).revision
-    resumed = await open_watch(await replica.connect(), f"from={watch.revision}")
-    assert changes_of(await resumed.transactions(until=revision)) == [(revision, "key", "2")]
+    assert changes_of(await watch.transactions(until=revision)) == [(revision, "key", "2")]
 
 
-@pytest.mark.parametrize("kind", [GrpcClient, GatewayClient])
-async def test_a_watch_of_etcd_ends_only_if_its_client_can_resume_it(replica, kind):
+async def test_the_watch_of_the_python_client_moves_without_a_gap(replica):
+    async with Store(f"http://127.0.0.1:{replica.app.data.port}") as store, store.watch(key="key") as watch:
+        assert (await replica.move(ALL), replica.load["unresumableStreams"]) == (1, 0)
+        await store.put("key", "2")
+        assert (await anext(watch)).events[0].item.value == b"2"
+
+
+@pytest.mark.parametrize(
+    ("kind", "metadata", "moved", "unresumable"),
+    [
+        pytest.param(GatewayClient, {}, 0, 1, id="gateway"),
+        pytest.param(GrpcClient, {"user-agent": "grpc-python-grpclib/0.4.8"}, 0, 1, id="unknown library"),
+        pytest.param(GrpcClient, GRPC_LIBRARY, 1, 1, id="gRPC's library"),
+        pytest.param(GrpcClient, {"user-agent": "grpc-go/1.71", "client-api-version": "3.6"}, 1, 0, id="Go client"),
+    ],
+)
+async def test_a_move_ends_no_watch_of_etcd(replica, kind, metadata, moved, unresumable):
     client = await replica.connect_etcd(kind)
-    quiet, busy = [await client.open("Watch", pb.WatchRequest(create_request={"key": key})) for key in (b"q", b"b")]
-    assert [(await watch.receive()).created for watch in (quiet, busy)] == [True, True]
-    for _ in range(3):
-        revision = (await client.call("Put", key=b"b")).header.revision
-        await busy.receive()
-    await client.call("Compact", revision=revision)
-    while await replica.move(ALL):
-        pass
-    assert (await refused(busy.receive()))[0] == UNAVAILABLE
-    await (await replica.connect()).ask("PUT", "/v1/kv/q", body=b"1")
-    assert (await quiet.receive()).events[0].kv.key == b"q"
+    client.metadata |= metadata
+    watch = await client.open("Watch", pb.WatchRequest(create_request={"key": b"key"}))
+    assert (await watch.receive()).created
+    if kind is GrpcClient:
+        await client.call("Range", key=b"key")
+    assert [await replica.move(query) for query in (ALL, BY_LOAD, BY_LOAD)] == [0, moved, 0]
+    assert replica.load["unresumableStreams"] == unresumable
+    await (await replica.connect()).ask("PUT", "/v1/kv/key", body=b"2")
+    assert (await watch.receive()).events[0].kv.value == b"2"
+
+
+@pytest.mark.parametrize(("method", "is_pinned"), [("Put", True), ("Range", False)])
+async def test_the_work_for_watches_is_pinned_and_that_for_unary_calls_is_not(replica, method, is_pinned):
+    client = await replica.connect_etcd(GrpcClient)
+    client.metadata |= GRPC_LIBRARY
+    requests = [pb.WatchRequest(create_request={"key": b"key"})] * 10
+    watch = await client.open("Watch", *requests)
+    assert all([(await watch.receive()).created for _ in requests])
+    for _ in range(100):
+        await client.call(method, key=b"key")
+    assert (replica.load["pinnedShare"] > 0.5) == is_pinned
+
+
+async def test_an_older_connection_of_grpc_moves_in_place_of_a_new_one(replica, monkeypatch):
+    monkeypatch.setattr("sharedlogkv_replica.ports.mover.BOUNCING_STEPS", 10_000)
+    monkeypatch.setattr("sharedlogkv_replica.grpc_server.connection.YOUNG_SECONDS", 600)
+    old, new = [await replica.connect_etcd(GrpcClient) for _ in range(2)]
+    old.metadata = new.metadata = GRPC_LIBRARY
+    await old.call("Range", key=b"key")
+    assert await replica.move("share=0&bounces=2") == 0
+    await new.call("Range", key=b"key")
+    await eventually(lambda: replica.load["movedConnections"])
+    assert (await new.call("Range", key=b"key")).count == 1
+    assert (await replica.move_now(ALL), replica.load["movedConnections"]) == (0, 1)
+
+
+async def test_a_websocket_works_on_a_connection_that_a_move_has_chosen(replica):
+    plain = socket.create_connection(("127.0.0.1", replica.app.etcd.port))
+    await eventually(lambda: replica.load["connections"])
+    assert await replica.move(ALL) == 1
+
+    def watch():
+        tunnel = websocket.create_connection("ws://store/v3/watch", 30, socket=plain, suppress_origin=True)
+        with contextlib.closing(tunnel):
+            tunnel.send('{"create_request":{"key":"aw=="}}')
+            return json.loads(tunnel.recv())
+
+    assert (await asyncio.to_thread(watch))["result"]["created"]
 
 
 @pytest.mark.parametrize("query", ["", "share=2", "share=nan", "share=x", "share=1&by=age", "share=1&limit=-1"])
@@ -112,9 +185,10 @@ async def test_writes_and_a_start_book_no_time_for_reads_on_any_replica(replica,
 async def test_a_connection_with_open_calls_moves_only_if_its_user_may_open_another(replica, limit, moved):
     replica.app.service.guard.set_policy(build_policy(build_user("shop", "read", limits={"connections": limit})))
     client = await replica.connect_etcd(GrpcClient)
-    client.metadata["token"] = token_of("shop")
+    client.metadata |= {**GRPC_LIBRARY, "token": token_of("shop")}
     assert (await (await client.open("Watch", pb.WatchRequest(create_request={"key": b"k"}))).receive()).created
-    assert (replica.load["userOccupancy"], await replica.move(ALL)) == (1 / limit, moved)
+    await client.call("Range", key=b"k")
+    assert (replica.load["userOccupancy"], await replica.move(BY_LOAD)) == (1 / limit, moved)
 
 
 async def test_the_time_after_a_rare_read_does_not_count_for_reads(replica):

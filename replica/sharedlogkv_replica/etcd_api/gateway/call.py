@@ -164,7 +164,7 @@ class GatewayCall:
         if self._error is not None:
             response = build_error_response(*self._error, is_stream=self._is_stream)
         elif self._is_stream:
-            is_watch = self.call.can_resume is not None  # a move ends its connection too
+            is_watch = self.call.route.path.endswith("/Watch")  # a stop ends its connection too
             return Response(200, _STREAM_HEADERS, close=is_watch, stream=self)
         else:
             parts = self.read()
@@ -255,7 +255,7 @@ class GatewayCall:
     @property
     def is_resumable(self) -> bool:
         """See `Stream`."""
-        return self.call.is_resumable
+        return False
 
     @property
     def held_bytes(self) -> int:

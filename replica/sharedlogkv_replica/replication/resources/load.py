@@ -38,6 +38,8 @@ class ClientLoad(NamedTuple):
     occupancy: float = 0.0
     user_occupancy: float = 0.0
     heaviest_share: float = 0.0
+    pinned_share: float = 0.0
+    unresumable_streams: int = 0
 
 
 @final
@@ -156,4 +158,6 @@ class LoadMeter:
             "occupancy": clients.occupancy,
             "userOccupancy": clients.user_occupancy,
             "heaviestShare": clients.heaviest_share,
+            "pinnedShare": clients.pinned_share,
+            "unresumableStreams": clients.unresumable_streams,
         }
