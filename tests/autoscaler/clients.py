@@ -4,7 +4,7 @@ import random
 from collections import Counter
 from dataclasses import dataclass
 
-from sharedlogkv_replica.core.moves import MoveRequest, choose_by_count, choose_by_load
+from sharedlogkv_replica.core.moves import MoveRequest, choose_by_count, choose_by_load, list_substitutes
 
 ZONES = ("zone-a", "zone-b")
 LIFETIME_SECONDS = 1_800
@@ -18,13 +18,17 @@ class Clients:
     Attributes:
         weights: each client's part of the reads. A client with 0 only watches.
         zones: the clients are spread evenly over these zones.
-        are_pinned: they connect to the same pod as long as it exists.
+        have_affinity: they connect to the same pod as long as it exists.
+        are_bounced: False for gRPC's clients, whose new connections stay while older ones go.
+        pinned: the number of clients that no move may end. They are the first ones.
         limit: the connections that a replica accepts.
     """
 
     weights: tuple[float, ...] = (1.0,) * 96
     zones: tuple[str, ...] = ZONES
-    are_pinned: bool = False
+    have_affinity: bool = False
+    are_bounced: bool = True
+    pinned: int = 0
     limit: int = 10_000
 
 
@@ -67,23 +71,26 @@ class Service:
             if client not in self.waiting:
                 self.disconnect(self._last_replicas[client], [client])
         if self.waiting and serving:
-            self._connect_waiting(serving, Counter())
+            self._connect_waiting(serving, Counter(), {})
 
     def move(self, serving, moves):
         """Carries out the balancer's requests, with the replica's own choice of connections."""
+        substitutes = {}
         for replica in serving:
             if (move := moves.get(replica.name)) is not None:
                 request = MoveRequest(move.share, move.is_by_count, move.max_share, move.limit, move.bounces)
-                shares = replica.list_shares()
+                shares = {each: share for each, share in replica.list_shares().items() if each >= self.clients.pinned}
                 if request.is_by_count:
-                    chosen = choose_by_count(shares, request, open_count=len(shares))
+                    chosen = choose_by_count(shares, request, open_count=len(replica.connections))
                 else:
                     chosen = choose_by_load(shares, request)
                 self.moved += len(chosen)
                 self.disconnect(replica, chosen)
-        self._connect_waiting(serving, Counter({name: move.bounces for name, move in moves.items()}))
+                others = {client: share for client, share in shares.items() if client not in chosen}
+                substitutes[replica.name] = list_substitutes(others, request)
+        self._connect_waiting(serving, Counter({name: move.bounces for name, move in moves.items()}), substitutes)
 
-    def _connect_waiting(self, serving, bounces):
+    def _connect_waiting(self, serving, bounces, substitutes):
         arriving, self.waiting = self.waiting, []
         while arriving:
             client = arriving.pop()
@@ -92,15 +99,18 @@ class Service:
             if len(replica.connections) >= self.clients.limit:
                 replica.refused += 1
                 self.waiting.append(client)
-            elif bounces[replica.name] and self._shares[client]:  # a watch is not bounced
-                bounces[replica.name] -= 1
-                self.moved += 1
-                arriving.append(client)
-            else:
-                replica.connections[client], self._last_replicas[client] = self._shares[client], replica
+                continue
+            replica.connections[client], self._last_replicas[client] = self._shares[client], replica
+            if bounces[replica.name] and self._shares[client]:  # a watch is not bounced
+                candidates = [client] if self.clients.are_bounced else substitutes[replica.name]
+                if candidates:
+                    arriving.append(candidates.pop())
+                    del replica.connections[arriving[-1]]
+                    bounces[replica.name] -= 1
+                    self.moved += 1
 
     def _list_reachable(self, client, serving):
-        if self.clients.are_pinned and self._last_replicas.get(client) in serving:
+        if self.clients.have_affinity and self._last_replicas.get(client) in serving:
             return [self._last_replicas[client]]
         zone = self.clients.zones[client % len(self.clients.zones)]
         return [replica for replica in serving if self.prefers_zone and replica.zone == zone] or serving

@@ -65,6 +65,8 @@ def _observe_pod(replica: Replica, world: World, *, metrics_missing: bool) -> Po
         refused_connections=replica.refused,
         occupancy=len(replica.connections) / world.clients.limit,
         heaviest_share=max(replica.list_shares().values(), default=0.0),
+        pinned_share=sum(share for client, share in replica.list_shares().items() if client < world.clients.pinned),
+        unresumable_streams=sum(client < world.clients.pinned for client in replica.connections),
     )
     start = MeasuredStart(replica.is_from_peer, replica.start_seconds)
     return PodObservation(

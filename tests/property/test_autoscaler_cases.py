@@ -18,10 +18,11 @@ def run(appends, reads, *, seed, policy=None, seconds=1_200, **fields):
 
 
 @pytest.mark.parametrize("is_routing_automatic", [True, False])
-@pytest.mark.parametrize("zones", [ZONES, ZONES[:1]])
-def test_tripled_reads_on_few_lasting_connections_are_served_and_spread(zones, is_routing_automatic, seed):
+@pytest.mark.parametrize(("zones", "are_bounced"), [(ZONES, True), (ZONES[:1], True), (ZONES[:1], False)])
+def test_tripled_reads_on_few_lasting_connections_are_served_and_spread(zones, are_bounced, is_routing_automatic, seed):
     reads = pulse(1_800 * len(zones), 5_400 * len(zones), start=100, seconds=900)
-    policy, clients = Policy(is_routing_automatic=is_routing_automatic), Clients((1.0,) * 24, zones)
+    policy = Policy(is_routing_automatic=is_routing_automatic)
+    clients = Clients((1.0,) * 24, zones, are_bounced=are_bounced)
     result = run(1_000, reads, seed=seed, policy=policy, seconds=200, clients=clients)
     assert max(result.lags[190:]) <= TARGET_LAG_SECONDS
     counts = [len(replica.connections) for replica in result.world.replicas if replica.connections]
@@ -71,6 +72,17 @@ def test_all_watchers_find_room(replicas, seed):
 
 
 def test_clients_that_come_back_to_their_pod_cause_no_flapping(seed):
-    result = run(2_000, steady(8_000), seed=seed, clients=Clients(are_pinned=True))
+    result = run(2_000, steady(8_000), seed=seed, clients=Clients(have_affinity=True))
     assert (result.peak <= 4, result.reversals <= 1) == (True, True)
     assert max(result.scaler.rules, key=result.scaler.rules.get) is Rule.INEFFECTIVE
+
+
+def test_pinned_clients_get_no_replicas_and_no_moves(seed):
+    result = run(2_000, steady(8_000), seed=seed, clients=Clients(pinned=96))
+    assert (result.peak, result.world.service.moved) == (2, 0)
+    assert max(result.scaler.rules, key=result.scaler.rules.get) is Rule.PINNED_LOAD
+
+
+def test_no_scale_down_ends_a_pinned_client(seed):
+    result = run(10, steady(10), seed=seed, replicas=4, clients=Clients(pinned=96))
+    assert set(result.counts) == {4}

@@ -192,6 +192,8 @@ class _Load(msgspec.Struct, rename="camel"):
     occupancy: float = 0.0
     user_occupancy: float = 0.0
     heaviest_share: float = 0.0
+    pinned_share: float = 0.0
+    unresumable_streams: int | None = None
 
     def to_sample(self, log: _Log) -> Sample:
         counters = msgspec.structs.asdict(self)

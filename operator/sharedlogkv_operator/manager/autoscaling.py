@@ -187,6 +187,9 @@ class AutoscalingLoop:
 
     async def _move_clients(self, resource: Resource, tracked: _TrackedStore, observed: ObservedStore) -> None:
         """Sends the balancer's requests. A lost one is only logged, because the next round measures again."""
+        samples = filter(None, (pod.sample for pod in observed.observation.pods))
+        if resource.spec.etcd.enabled and any(sample.unresumable_streams is None for sample in samples):
+            return  # A move at a replica of 0.4.0 would end etcd's watches.
         key, policy, now = resource.identity.key, resource.spec.scaling_policy, self._now().timestamp()
         moves, tracked.balance = balancer.plan(observed.observation, policy, tracked.balance, now=now)
 

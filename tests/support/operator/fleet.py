@@ -53,6 +53,8 @@ class Pod:
     occupancy: float = 0.01
     user_occupancy: float = 0.0
     heaviest_share: float = 0.01
+    pinned_share: float = 0.0
+    unresumable_streams: int | None = 0
     node: str = ""
     zone: str = ""
     totals: dict[str, float] = field(default_factory=dict)
@@ -97,6 +99,8 @@ class Pod:
             occupancy=self.occupancy,
             user_occupancy=self.user_occupancy,
             heaviest_share=self.heaviest_share,
+            pinned_share=self.pinned_share,
+            unresumable_streams=self.unresumable_streams,
         )
         reported = sample if self.is_reported else None
         return PodObservation(

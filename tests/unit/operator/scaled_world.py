@@ -25,6 +25,7 @@ class ScaledWorld(World):
         appended: records per second. Each takes 100 µs.
         unreachable: the pods that do not answer.
         leader: the leader's pod.
+        unresumable_streams: what each replica reports; None for replicas of 0.4.0.
     """
 
     def __init__(self, **autoscaling: Any) -> None:
@@ -32,6 +33,7 @@ class ScaledWorld(World):
         self.offered, self.appended = 1_000.0, 2_000.0
         self.unreachable: set[str] = set()
         self.leader = ""
+        self.unresumable_streams = 0
         self.enqueued: list[str] = []
         self.work: dict[str, list[float]] = {}
         self.end = 0.0
@@ -112,6 +114,7 @@ class ScaledWorld(World):
             shed_requests=0,
             cpu_limit=1.0,
             connections=20 if share else 0,
+            unresumable_streams=self.unresumable_streams,
         )
         report = LeaderReport(is_leader=name == self.leader, name=self.leader or None, term=1, refusal="")
         status = ReplicaStatus(True, "Serving", "serving", 0.0, leadership=report, load=load)

@@ -285,6 +285,7 @@ SCALING_STEPS: Final = {
         ("ApplyStalled", "FetchBound"), Step("Check the brokers and the network. More replicas would not help.")
     ),
     "WriteBound": Step("Give each replica up to one CPU, write less, or split the store."),
+    "PinnedLoad": Step("Watches stay where they are. Raise `minReplicas` and restart some clients, or add CPU."),
     "HeavyConnection": Step("Let the client open several connections, or give each replica more CPU."),
     "Ineffective": Step(
         "Clients stay on a busy replica. Let them connect through the Service, and leave `service.moveClients` on."
@@ -295,6 +296,7 @@ SCALING_STEPS: Final = {
         ("AtMaximum", "EgressBound"),
         Step("Raise `maxReplicas` or `maxBrokerEgressBytesPerSecond`, if the brokers can send more."),
     ),
+    "UnresumableStreams": Step("A scale-down may end watches for good. To accept this, lower `maxReplicas`."),
     "ScalingRefused": Step("Correct the policy in the message, or the operator's permissions."),
     "ScalingPaused": Step("Remove the annotation `sharedlog.dev/pause-scaling`."),
 }

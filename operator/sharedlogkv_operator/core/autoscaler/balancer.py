@@ -97,18 +97,26 @@ class Balance:
 
 @dataclass(frozen=True, slots=True)
 class _Usage:
-    """One replica's use of a resource. The `movable` part goes with its clients, and the `fixed` part stays."""
+    """One replica's use of a resource. The `movable` part goes with its clients, and the `fixed` part stays.
+
+    `pinned` is the part of `fixed` that clients cause, and `heaviest` the largest connection's part of `movable`.
+    """
 
     pod: str
     load: Load
     capacity: float
     fixed: float
     movable: float
-    heaviest: float
+    heaviest: float = 0.0
+    pinned: float = 0.0
 
     @property
     def level(self) -> float:
         return (self.fixed + self.movable) / self.capacity
+
+    def share_of(self, amount: float) -> float:
+        """Returns an amount as a share of the clients' whole use, which is the unit of a `Move`."""
+        return amount / (self.movable + self.pinned) if self.movable else 0.0
 
     def excess_over(self, level: float) -> float:
         return max(0.0, min(self.movable, (self.level - level) * self.capacity))
@@ -203,12 +211,14 @@ def _compare(observation: Observation, policy: Policy, loads: Mapping[str, Load]
         cpu, occupancy = [], []
         for pod, load in group.items():
             leading_cpu = load.write_cpu if pod in leaders else 0.0
-            movable = load.serve_cpu + load.write_cpu - leading_cpu
-            fixed = record_cpu + leading_cpu
+            clients = load.serve_cpu + load.write_cpu - leading_cpu
+            pinned, heaviest = clients * load.latest.pinned_share, clients * load.latest.heaviest_share
+            movable, fixed = clients - pinned, record_cpu + leading_cpu + pinned
+            heaviest = min(movable, heaviest) if heaviest > pinned else 0.0  # otherwise it may be a pinned connection
             if load.lag_seconds > least_lag_seconds + policy.target_lag_seconds:
                 fixed = max(fixed, policy.read_utilization * load.cpu - movable)  # it has no room for more clients
-            cpu.append(_Usage(pod, load, load.cpu, fixed, movable, movable * load.latest.heaviest_share))
-            occupancy.append(_Usage(pod, load, capacity=1.0, fixed=0.0, movable=load.latest.occupancy, heaviest=0.0))
+            cpu.append(_Usage(pod, load, load.cpu, fixed, movable, heaviest, pinned))
+            occupancy.append(_Usage(pod, load, capacity=1.0, fixed=0.0, movable=load.latest.occupancy))
         yield _Comparison(cpu, is_by_count=False, busy_level=BUSY_TARGET_SHARE * policy.read_utilization)
         yield _Comparison(occupancy, is_by_count=True, busy_level=BUSY_OCCUPANCY)
 
@@ -222,7 +232,7 @@ def _plan_round(comparison: _Comparison, busiest: _Usage) -> dict[str, Move]:
     amounts = {usage.pod: usage.excess_over(even_level) for usage in senders}
     # With few connections on many replicas, each excess is less than a connection. One of them must move anyway.
     amounts[busiest.pod] = max(amounts[busiest.pod], min(busiest.heaviest, comparison.gap_of(busiest) / 2))
-    shares = {usage.pod: amounts[usage.pod] / usage.movable if usage.movable else 0.0 for usage in senders}
+    shares = {usage.pod: usage.share_of(amounts[usage.pod]) for usage in senders}
 
     handshakes = HANDSHAKES_PER_CPU * sum(usage.load.cpu for usage in receivers)
     free_connections = sum(_count_free_connections(usage.load, senders) for usage in receivers)
@@ -234,7 +244,7 @@ def _plan_round(comparison: _Comparison, busiest: _Usage) -> dict[str, Move]:
         usage.pod: Move(
             shares[usage.pod],
             comparison.is_by_count,
-            max_share=min(1.0, MAX_GAP_SHARE * comparison.gap_of(usage) / usage.movable) if usage.movable else 0.0,
+            max_share=min(1.0, usage.share_of(MAX_GAP_SHARE * comparison.gap_of(usage))),
             limit=limit,
             bounces=bounces,
         )

@@ -22,10 +22,12 @@ class Rule(Enum):
     CATCH_UP = "CatchUp"
     DOWN = "Down"
     WRITE_BOUND = "WriteBound"
+    PINNED_LOAD = "PinnedLoad"
     HEAVY_CONNECTION = "HeavyConnection"
     REBALANCING = "Rebalancing"
     INEFFECTIVE = "Ineffective"
     ZONE_BOUND = "ZoneBound"
+    UNRESUMABLE_STREAMS = "UnresumableStreams"
     STEADY = "Steady"
     MANUAL = "Manual"
 

@@ -70,17 +70,22 @@ def write_bound(snapshot: Snapshot) -> Decision | None:
     return hold(snapshot, Rule.WRITE_BOUND, message)
 
 
-def heavy_connection(snapshot: Snapshot) -> Decision | None:
-    """Matches if one connection needs more than a whole replica."""
+def unshared_load(snapshot: Snapshot) -> Decision | None:
+    """Matches if the pinned load of a replica, or one connection, needs more than a whole replica."""
     estimates = snapshot.estimates
     for name, load in snapshot.loads.items():
-        if estimates.whole_demand_of(load) * load.latest.heaviest_share > estimates.room * (1 + TOLERANCE):
+        if load.latest.pinned_share >= load.latest.heaviest_share:
+            rule, share, cause = Rule.PINNED_LOAD, load.latest.pinned_share, "clients that can't be moved safely cause"
+            remedy = "raise minReplicas and restart some of these clients"
+        else:
+            rule, share, cause = Rule.HEAVY_CONNECTION, load.latest.heaviest_share, "one connection causes"
+            remedy = "let this client open several connections"
+        if estimates.whole_demand_of(load) * share > estimates.room * (1 + TOLERANCE):
             message = (
-                f"{name} uses {load.utilization:.0%} of its CPU, and one connection causes "
-                f"{load.latest.heaviest_share:.0%} of its reads: more replicas can't help; let this client open "
-                "several connections, or give each replica more CPU"
+                f"{name} uses {load.utilization:.0%} of its CPU, and {cause} {share:.0%} of its reads: "
+                f"more replicas can't help; {remedy}, or give each replica more CPU"
             )
-            return hold(snapshot, Rule.HEAVY_CONNECTION, message)
+            return hold(snapshot, rule, message)
     return None
 
 
@@ -98,8 +103,8 @@ def uneven(snapshot: Snapshot) -> Decision | None:
     remedy = "let them open several connections through the Service, without pipelining"
     if not snapshot.policy.moves_clients:
         remedy = "set spec.service.moveClients to true, or let them reconnect regularly"
-    elif not any(load.latest.connections for load in snapshot.loads.values()):
-        remedy = "upgrade the replicas to 0.4.0 or newer"
+    elif any(load.latest.unresumable_streams is None for load in snapshot.loads.values()):
+        remedy = "upgrade the replicas to 0.5.0 or newer"
     elif snapshot.observation.prefers_zone and not all(pod.zone for pod in snapshot.observation.ready):
         remedy += '. The zones are unknown: if most clients are in one, set spec.service.trafficDistribution to "None"'
     message = f"{finding}, and its clients do not move: more replicas can't help; {remedy}"

@@ -41,7 +41,7 @@ SATURATED: Final = 0.95
 HIDDEN_DEMAND: Final = 1.25
 """The clients of a saturated replica wait or retry, so their true demand is unknown. We assume this factor."""
 CONNECTION_ROOM_SHARE: Final = 0.9
-"""One connection counts as at most this share of a replica's room, because replicas can't share it."""
+"""One connection, or the pinned load, counts as at most this share of a replica's room: replicas can't share it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,8 +98,8 @@ class Estimates:
 
     def demand_of(self, load: Load) -> float:
         """Returns the part of `whole_demand_of` that more replicas could serve."""
-        whole = self.whole_demand_of(load)
-        return whole - max(0.0, whole * load.latest.heaviest_share - CONNECTION_ROOM_SHARE * self.room)
+        whole, unshared = self.whole_demand_of(load), max(load.latest.heaviest_share, load.latest.pinned_share)
+        return whole - max(0.0, whole * unshared - CONNECTION_ROOM_SHARE * self.room)
 
     def free_share_of(self, load: Load) -> float:
         """Returns the room that this replica has left, as a share of `room`. Negative if it is overloaded."""

@@ -31,6 +31,9 @@ class Sample:
         occupancy: the used share of the room for connections or for watches.
         user_occupancy: the largest share of its own limit of connections that a user has open.
         heaviest_share: the share of the recent work that the busiest connection has caused.
+        pinned_share: the share of the recent work that can't move to another replica, such as etcd's watches.
+        unresumable_streams: connections with a watch or another long call that the client is not known to resume. None
+            before 0.5.0.
     """
 
     uptime_seconds: float
@@ -52,6 +55,8 @@ class Sample:
     occupancy: float = 0.0
     user_occupancy: float = 0.0
     heaviest_share: float = 0.0
+    pinned_share: float = 0.0
+    unresumable_streams: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,6 +91,11 @@ class PodObservation:
     is_first_run: bool = False
     node: str = ""
     zone: str = ""
+
+    @property
+    def has_unresumable_streams(self) -> bool:
+        """True if the removal of this pod may break a client for good."""
+        return self.sample is not None and bool(self.sample.unresumable_streams)
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,10 +17,12 @@ that one slow replica does not look like too many writes.
 | CatchUp | the same for ending a lag in time | scale up |
 | Down | fewer replicas were enough for the whole window, and none lags | remove one replica |
 | WriteBound | records and writes take most of a replica's CPU | hold |
+| PinnedLoad | the clients that can't move need more than their replica | hold |
 | HeavyConnection | one connection needs more than a replica | hold |
 | Rebalancing | the clients of an overloaded replica are moving to others | hold |
 | Ineffective | these clients do not move | hold |
 | ZoneBound | new replicas do not start in the zone that needs them | hold |
+| UnresumableStreams | Down would end a watch that its client is not known to resume | hold |
 | Steady | no other rule matches, no scale-up is pending, and the store does not lag | hold |
 | Manual | scaling is paused, and `spec.replicas` changes (`decide_manual`) | scale to it |
 
@@ -42,7 +44,7 @@ from typing import Final
 
 from sharedlogkv_operator.core.autoscaler import catch_up, diagnoses, needs, routing, stragglers
 from sharedlogkv_operator.core.autoscaler.decision import Decision, Limit, Rule, format_count, hold, scale_to
-from sharedlogkv_operator.core.autoscaler.observation import Observation
+from sharedlogkv_operator.core.autoscaler.observation import Observation, PodObservation
 from sharedlogkv_operator.core.autoscaler.policy import Policy
 from sharedlogkv_operator.core.autoscaler.removal import order_for_removal
 from sharedlogkv_operator.core.autoscaler.snapshot import Snapshot, take_snapshot
@@ -170,14 +172,24 @@ def _limit(snapshot: Snapshot, wanted: int) -> tuple[int, Limit | None]:
 
 
 def _down(snapshot: Snapshot) -> Decision | None:
+    pod = _find_surplus(snapshot)
+    if pod is None or pod.has_unresumable_streams:
+        return None
+    window_seconds, keep = snapshot.policy.scale_down_window_seconds, needs.stabilize_down(snapshot)
+    message = f"the load of the last {window_seconds:.0f} s needed only {format_count(keep)}"
+    return scale_to(snapshot, Rule.DOWN, snapshot.replicas - 1, message)
+
+
+def _find_surplus(snapshot: Snapshot) -> PodObservation | None:
+    """Returns the pod that a scale-down would remove, or None if none is due."""
     policy, keep = snapshot.policy, needs.stabilize_down(snapshot)
     if keep >= snapshot.replicas or snapshot.now - snapshot.state.scaled_at < policy.scale_down_period_seconds:
         return None
     has_lag = any(load.lag_seconds > policy.target_lag_seconds for load in snapshot.loads.values())
     if (has_lag and not snapshot.are_clients_stuck) or any(load.is_refusing for load in snapshot.loads.values()):
         return None
-    message = f"the load of the last {policy.scale_down_window_seconds:.0f} s needed only {format_count(keep)}"
-    return scale_to(snapshot, Rule.DOWN, snapshot.replicas - 1, message)
+    first = order_for_removal(snapshot)[0]
+    return next(pod for pod in snapshot.observation.pods if pod.name == first)
 
 
 def _steady(snapshot: Snapshot) -> Decision:
@@ -189,6 +201,9 @@ def _steady(snapshot: Snapshot) -> Decision:
         return hold(snapshot, Rule.BOOTING, "collecting the first metrics from a new replica")
     if full := [name for name, load in snapshot.loads.items() if load.is_refusing]:
         return hold(snapshot, Rule.CONNECTIONS, f"{full[0]} refuses connections, but other replicas have room")
+    if (pod := _find_surplus(snapshot)) is not None:
+        message = f"a replica is not needed, but {pod.name} has watches whose clients may not resume them"
+        return hold(snapshot, Rule.UNRESUMABLE_STREAMS, f"{message}; to remove it anyway, lower maxReplicas")
     # The message has no figures, so that a steady store causes no status writes.
     return hold(snapshot, Rule.STEADY, "the lag is within the target, and no scaling is due")
 
@@ -203,7 +218,7 @@ RULES: Final[tuple[Callable[[Snapshot], Decision | None], ...]] = (
     _up,
     _down,
     diagnoses.write_bound,
-    diagnoses.heavy_connection,
+    diagnoses.unshared_load,
     diagnoses.uneven,
     diagnoses.zone_bound,
 )

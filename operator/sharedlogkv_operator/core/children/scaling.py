@@ -33,7 +33,15 @@ HALTS: Final = frozenset(
 
 CHANGES_SHOWN: Final = 5
 INEFFECTIVE_RULES: Final = frozenset(
-    {Rule.APPLY_STALLED, Rule.FETCH_BOUND, Rule.WRITE_BOUND, Rule.HEAVY_CONNECTION, Rule.INEFFECTIVE, Rule.ZONE_BOUND}
+    {
+        Rule.APPLY_STALLED,
+        Rule.FETCH_BOUND,
+        Rule.WRITE_BOUND,
+        Rule.PINNED_LOAD,
+        Rule.HEAVY_CONNECTION,
+        Rule.INEFFECTIVE,
+        Rule.ZONE_BOUND,
+    }
 )
 """The rules that mean that more replicas would not help."""
 

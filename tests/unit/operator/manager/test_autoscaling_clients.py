@@ -82,6 +82,16 @@ async def test_clients_move_in_every_mode_unless_it_is_turned_off(mode, is_on):
     assert (bool(world.replicas.moves), world.count) == (is_on, 2)
 
 
+@pytest.mark.parametrize("has_etcd", [True, False])
+async def test_a_replica_that_would_end_the_watches_of_etcd_gets_no_move(has_etcd):
+    world = await begin("aa")
+    world.kube.change_spec("demo", "store", etcd={"enabled": has_etcd}, writeMode="Leader")
+    world.unresumable_streams = None
+    await world.sync(20)
+    assert bool(world.replicas.moves) != has_etcd
+    assert "upgrade the replicas" in world.condition("ScalingEffective").message
+
+
 async def test_without_the_right_to_read_zones_a_hot_replica_is_reported():
     def refuse(moment):
         if moment == "before list_endpoint_slices":

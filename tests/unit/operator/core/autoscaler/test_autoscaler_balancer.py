@@ -37,6 +37,7 @@ def test_busy_replicas_give_up_their_excess_and_average_ones_only_bounce():
         pytest.param(
             {"served": [3_900.0] * 6 + [1_600.0, 0.0], "heaviest_share": [1.0] * 6 + [0.0] * 2}, id="below the mean"
         ),
+        pytest.param({"served": [3_900.0, 0.0], "pinned_share": [0.95, 0.0]}, id="pinned"),
         pytest.param({"served": [3_900.0, 0.0], "connections": [0, 0]}, id="an earlier release"),
         pytest.param({"served": [0.0, 0.0], "write_cpu": [0.8, 0.0], "is_leader": [True, False]}, id="leading"),
         pytest.param({"served": [3_900.0, 0.0], "policy": Policy(moves_clients=False)}, id="turned off"),
@@ -49,6 +50,11 @@ def test_no_client_moves(columns):
 def test_a_busy_leader_gives_its_readers_to_the_followers():
     moves = list_rounds(served=[1_000.0] * 3, write_cpu=[0.55, 0.0, 0.0], is_leader=[True, False, False])[0]
     assert {pod: move.share for pod, move in moves.items()} == {"store-1": 1.0}
+
+
+def test_a_replica_with_one_heavy_pinned_client_gives_up_all_others():
+    moves = list_rounds(served=[3_900.0, 0.0], pinned_share=[0.7, 0.0], heaviest_share=[0.7, 0.0])[0]
+    assert moves["store-1"].share == pytest.approx(0.3)
 
 
 def test_a_full_replica_gives_up_connections_without_any_read():

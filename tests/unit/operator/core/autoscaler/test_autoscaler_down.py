@@ -37,6 +37,23 @@ def test_down_waits_while_any_replica_lags() -> None:
     assert {fleet.sync().desired for _ in range(SETTLED)} == {5}
 
 
+@pytest.mark.parametrize("free", ["store-1", "store-2", "store-3"])
+def test_down_removes_a_pod_without_unresumable_streams(free) -> None:
+    fleet = Fleet(3, served=10.0)
+    fleet.set_all(unresumable_streams=1)
+    held = fleet.sync(SETTLED)
+    assert (held.rule, held.desired) == (Rule.UNRESUMABLE_STREAMS, 3)
+    fleet.pods[free].unresumable_streams = 0
+    decision = fleet.sync()
+    assert (decision.desired, decision.removal_order[0]) == (2, free)
+
+
+def test_a_lower_maximum_removes_a_pod_with_unresumable_streams() -> None:
+    fleet = Fleet(3, policy=Policy(max_replicas=2), served=10.0)
+    fleet.set_all(unresumable_streams=1)
+    assert fleet.sync().desired == 2
+
+
 def test_down_ends_at_the_minimum() -> None:
     fleet = Fleet(2, policy=Policy(min_replicas=2), served=1.0)
     assert {fleet.sync().desired for _ in range(SETTLED)} == {2}

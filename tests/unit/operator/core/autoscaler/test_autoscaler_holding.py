@@ -144,6 +144,20 @@ def test_one_heavy_connection_is_named_and_changes_neither_count_nor_routing(zon
     assert decision.message.startswith("store-1 uses 100% of its CPU, and one connection causes 100%")
 
 
+def test_pinned_load_is_named_and_adds_no_replica() -> None:
+    fleet = Fleet(2, policy=Policy(), served=3_950.0)
+    fleet.set_all(pinned_share=0.95)
+    decisions = [fleet.sync() for _ in range(SETTLED)]
+    assert ({decision.desired for decision in decisions}, decisions[-1].rule) == ({2}, Rule.PINNED_LOAD)
+    assert "clients that can't be moved safely cause 95% of its reads" in decisions[-1].message
+
+
+def test_the_load_beside_the_pinned_one_adds_replicas() -> None:
+    fleet = Fleet(2, policy=Policy(), served=3_950.0)
+    fleet.set_all(pinned_share=0.6)
+    assert fleet.sync(SETTLED).desired > 2
+
+
 def surging(*, served: float) -> Fleet:
     """Returns two replicas at the start of a write surge of twice their capacity."""
     fleet = Fleet(2, served=served)
