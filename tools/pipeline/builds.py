@@ -41,7 +41,10 @@ ETCD_PROGRAMS: Final = (
     python("etcd programs", 900, "tests.etcd.support.programs", "servers", "kubernetes", "coredns", "kamaji"),
     python("etcd client programs", 180, "tests.etcd.clients.programs"),
 )
-ETCD_SUITES: Final = python("etcd suites", 660, "tests.etcd.support.programs", "etcd", "newest-kubernetes", "cilium")
+ETCD_SUITES: Final = python(
+    "etcd suites", 660, "tests.etcd.support.programs", "etcd", "newest-kubernetes", "cilium", "application"
+)
+ETCD_APPLICATION: Final = python("etcd application", 90, "tests.etcd.support.programs", "application")
 
 
 def list_image_builds(options: Options) -> list[Stage]:

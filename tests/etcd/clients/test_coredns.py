@@ -8,6 +8,7 @@ import pytest
 
 from tests.etcd.clients.recipe_store import PAGE, login_of, own_address, running_recipe_store
 from tests.etcd.support import programs
+from tests.etcd.support.moves import Moves, needs_replicas
 from tests.recipes.shell import WAIT_SECONDS, Shell, read_commands
 from tests.support.waiting import wait_until
 
@@ -46,3 +47,19 @@ def test_coredns_follows_a_record_and_its_lease(tmp_path: Path) -> None:
             what="the name is unknown",
             timeout_seconds=WAIT_SECONDS,
         )
+
+
+@needs_replicas
+@pytest.mark.slow
+@pytest.mark.timeout(600)
+def test_coredns_answers_each_query_while_it_is_moved(tmp_path: Path) -> None:
+    path = f"{programs.require(programs.COREDNS).parent}:{os.environ['PATH']}"
+    with (
+        running_recipe_store(tmp_path, tmp_path / "recipes", "read", prefix="/skydns/") as store,
+        closing(Shell(store.folder, {"PATH": path, "ADDRESS": own_address(1), **store.variables})) as shell,
+    ):
+        shell.start(ADD_LEASED_RECORD, **login_of("admin")).await_output("keepalived")
+        shell.start(START).await_output("^CoreDNS-")
+        with Moves(store.cluster) as moves:
+            while moves.sum_load("movedConnections") < 3:
+                assert shell.run(ASK).split()[2:] == ["IN", "A", "192.0.2.11"]

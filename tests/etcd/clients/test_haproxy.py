@@ -6,7 +6,8 @@ import os
 import ssl
 import sysconfig
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import closing, contextmanager
+from pathlib import Path
 from typing import Final
 
 import pytest
@@ -14,9 +15,13 @@ import websocket
 
 from tests.bench.programs import free_port
 from tests.etcd.clients import programs
-from tests.etcd.support.cluster import running_cluster
+from tests.etcd.clients.applications import TTL_SECONDS, running_application
+from tests.etcd.clients.recipe_store import login_of
+from tests.etcd.support.cluster import Cluster, running_cluster
+from tests.etcd.support.moves import Moves, needs_replicas
 from tests.etcd.support.programs import ETCDCTL
 from tests.recipes.shell import WAIT_SECONDS, Shell
+from tests.support.replica.access import token_of
 from tests.support.waiting import wait_until
 from tools.commands import CommandFailed
 
@@ -46,10 +51,10 @@ backend store
 _CURL: Final = 'curl --silent --show-error --no-buffer --cacert "$ETCDCTL_CACERT"'
 
 
-@pytest.fixture(scope="module")
-def shell(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shell]:
-    """A shell in which etcdctl and `$URL` use the proxy. Each test has its own keys."""
-    folder, root, port = tmp_path_factory.mktemp("haproxy"), programs.require(programs.UNPACKED_HAPROXY), free_port()
+@contextmanager
+def running_proxy(folder: Path, cluster: Cluster) -> Iterator[Shell]:
+    """Yield a shell in which etcdctl and `$URL` use a proxy for the first member. `folder` is that of the cluster."""
+    root, port = programs.require(programs.UNPACKED_HAPROXY), free_port()
     environ = {
         "PATH": f"{ETCDCTL.parent}:{root}/usr/sbin:{os.environ['PATH']}",
         "URL": f"https://127.0.0.1:{port}",
@@ -58,12 +63,20 @@ def shell(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shell]:
         "ETCDCTL_DIAL_TIMEOUT": "30s",
         "ETCDCTL_COMMAND_TIMEOUT": "30s",
     }
-    with running_cluster(folder, tls=True) as cluster, closing(Shell(folder, environ)) as shell:
+    with closing(Shell(folder, environ)) as shell:
         configuration = _CONFIGURATION.format(folder=folder, port=port, member_port=cluster.members[0].port)
         (folder / "haproxy.cfg").write_text(configuration)
         libraries = f"{root}/usr/lib/{sysconfig.get_config_var('MULTIARCH')}:{root}/usr/lib"
         shell.start("cat tls.crt tls.key > proxy.pem; exec haproxy -db -f haproxy.cfg", LD_LIBRARY_PATH=libraries)
         shell.run(f'{_CURL} --retry 40 --retry-delay 1 --retry-connrefused "$URL/stats"')
+        yield shell
+
+
+@pytest.fixture(scope="module")
+def shell(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shell]:
+    """The shell of a proxy. Each test has its own keys."""
+    folder = tmp_path_factory.mktemp("haproxy")
+    with running_cluster(folder, tls=True) as cluster, running_proxy(folder, cluster) as shell:
         yield shell
 
 
@@ -119,3 +132,20 @@ def test_a_watch_works_on_a_websocket(shell: Shell) -> None:
         assert json.loads(socket.recv())["result"]["events"][0]["kv"]["value"] == "MQ=="
         socket.send('{"cancel_request":{}}')
         assert json.loads(socket.recv())["result"]["canceled"]
+
+
+@needs_replicas
+def test_the_clients_of_the_proxy_survive_its_moves(tmp_path: Path) -> None:
+    with (
+        running_cluster(tmp_path, tls=True, users={"admin": token_of("admin")}) as cluster,
+        running_proxy(tmp_path, cluster) as shell,
+    ):
+        variables = {name: shell.run(f"echo -n ${name}") for name in ("ETCDCTL_ENDPOINTS", "ETCDCTL_CACERT")}
+        variables |= login_of("admin")
+        with (
+            running_application("go", tmp_path, variables),
+            running_application("etcd3gw", tmp_path, variables),
+            running_application("node", tmp_path, variables),
+            Moves(cluster) as moves,
+        ):
+            moves.await_moves(3, seconds=1.5 * TTL_SECONDS)

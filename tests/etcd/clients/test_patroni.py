@@ -1,5 +1,6 @@
 """Patroni keeps PostgreSQL available on the store, with its default timeouts."""
 
+import re
 import signal
 import tempfile
 import time
@@ -11,6 +12,7 @@ import pytest
 
 from tests.etcd.clients.patroni import WAIT_SECONDS, Node, patroni_shell
 from tests.etcd.clients.recipe_store import RecipeStore, running_recipe_store
+from tests.etcd.support.moves import Moves, needs_replicas
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1200)]
@@ -90,3 +92,16 @@ def test_the_primary_stays_when_the_leader_of_the_store_is_killed(store: RecipeS
     assert lock_after.partition('"Key"')[2] == lock.partition('"Key"')[2] != ""
     primary.query("INSERT INTO steps VALUES ('new leader')")
     standby.await_rows(ROWS, ["bootstrap", "new leader"])
+
+
+@needs_replicas
+def test_the_primary_stays_while_the_store_moves_its_clients(store: RecipeStore, nodes: tuple[Node, Node]) -> None:
+    primary, standby = nodes
+    before = [len(node.output()) for node in nodes]
+
+    with Moves(store.cluster) as moves:
+        moves.await_moves(5, seconds=TTL_SECONDS + LOOP_WAIT_SECONDS)
+
+    assert (primary.status()["role"], standby.status()["replication_state"]) == ("primary", "streaming")
+    for node, start in zip(nodes, before, strict=True):
+        assert not re.search("ERROR|WARNING", node.output()[start:]), node.output()[start:]

@@ -18,8 +18,10 @@ import pytest
 
 from tests.bench.programs import free_port
 from tests.etcd.support.cluster import Cluster, running_cluster
+from tests.etcd.support.moves import Moves, needs_replicas
 from tests.support.conda_program import fetch_from_conda
 from tests.support.go_program import cached
+from tests.support.replica.access import write_open_access_file
 from tests.support.waiting import wait_until
 from tools.testbed.cloud_metadata import SWITCHED_OFF
 
@@ -89,7 +91,8 @@ class Vault:
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[Cluster]:
     fetch_from_conda("vault", VERSION, PROGRAM)
-    with running_cluster(tmp_path / "cluster", size=3) as running:
+    access = {"SLKV_REPLICA_ACCESS_FILE": str(write_open_access_file(tmp_path / "access.json"))}
+    with running_cluster(tmp_path / "cluster", size=3, variables=access) as running:
         yield running
 
 
@@ -127,3 +130,19 @@ def test_vault_outlives_each_member_and_then_its_active_server(cluster: Cluster,
     active.kill()
     standby.await_leadership()
     assert {path: standby.ask("GET", path)["data"] for path in secrets} == secrets
+
+
+@needs_replicas
+def test_vault_keeps_its_lock_and_fails_no_write_while_it_is_moved(
+    cluster: Cluster, vaults: tuple[Vault, Vault]
+) -> None:
+    active, standby = vaults
+    active_since = active.await_leadership()
+
+    with Moves(cluster) as moves:
+        while moves.sum_load("movedConnections") < 12:
+            assert active.ask("PUT", "secret/moved", {"a": "b"})
+
+    assert active.await_leadership() == active_since
+    active.kill()
+    standby.await_leadership()

@@ -2,7 +2,7 @@
 
     python -m tests.etcd.support.programs [PART ...]
 
-The parts are etcdctl, servers, kubernetes, newest-kubernetes, coredns, kamaji, cilium and etcd.
+The parts are etcdctl, servers, kubernetes, newest-kubernetes, coredns, kamaji, cilium, etcd and application.
 
 No test of another project is changed. Only the package that starts its servers is replaced, in a copy of the module.
 """
@@ -30,6 +30,7 @@ ETCDCTL: Final = FOLDER / "etcdctl"
 ETCDUTL: Final = FOLDER / "etcdutl"
 COREDNS: Final = FOLDER / "coredns"
 FORKED_REPLICA: Final = FOLDER / "forked-replica"
+APPLICATION: Final = FOLDER / "application"
 FIXTURES: Final = FOLDER / "etcd-fixtures"
 """The certificates of etcd's tests, at their paths below its folder `tests`."""
 
@@ -162,6 +163,7 @@ PARTS: Final = {
     "kamaji": lambda: _build_suite(suites.KAMAJI),
     "cilium": build_cilium_tests,
     "etcd": build_etcd_tests,
+    "application": lambda: _compile("build", "-o", str(APPLICATION), "./application"),
 }
 
 if __name__ == "__main__":
