@@ -41,6 +41,7 @@ def list_long_stages(options: Options) -> list[LongStage]:
     named = options.testbed("named", nodes=1, brokers=0).around(options.pytest("named cluster", 900, "tests/demo"))
     demos = [make("demo", 300), make("demo-undo", 60), make("demo-kubernetes", 180)]
     largest_model = python("largest model", 120, "tests.models", "only", suites.LARGEST_MODEL)
+    released = suites.with_broker(python("released tests", 600, "tests.upgrade.released_tests"))
     own_compiler = ("image", "--tag", "localhost/sharedlogkv:standalone", "--build-arg", "COMPILE=1")
     return [
         LongStage("compiled", (*local, builds.AGE, builds.S3_SERVER), [suites.compiled(suites.with_broker(all_local))]),
@@ -52,6 +53,7 @@ def list_long_stages(options: Options) -> list[LongStage]:
         LongStage(
             "system", (*local, *builds.SYSTEM_PROGRAMS, builds.TESTBED), options.testbed("system").around(system)
         ),
+        LongStage("released-tests", (builds.VENV, builds.KAFKA, builds.AGE, builds.S3_SERVER), [released]),
         LongStage("upgrade", (*cluster, builds.RELEASE_IMAGES), suites.list_all_upgrade_tests(options)),
         *list_control_plane_stages(options),
         LongStage(
