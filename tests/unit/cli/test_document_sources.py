@@ -44,7 +44,7 @@ YAML_KEYS = {
     "nothing": "{}",
     "raw": "é",
     "text": "one\n\ttwo\n",
-    "list": '["no", "010", "1.10", 80, 0.5, true, "1", "2", "é", {"host": "a", "port": "010"}]',
+    "list": '["no", "010", 1.10, 80, 0.5, true, "1", "2", "é", {"host": "a", "port": "010"}]',
 }
 TOML = '''# Größe
 [db]
@@ -235,6 +235,73 @@ def test_the_user_chooses_among_profiles(read, name, separator):
     assert read(name, content, "--documents", "3") == {"b": "3"}
     with pytest.raises(CommandFailed, match="only 3 documents"):
         read(name, content, "--documents", "4")
+
+
+@pytest.mark.parametrize(
+    ("documents", "keys"),
+    [
+        (["db: {host: a, port: 1}", "db: {port: 2}"], {"db/host": "a", "db/port": "2"}),
+        (["a.b.c: 1", "a: {b.c: 2}"], {"a/b.c": "2"}),
+        (["a: {b: {c: 1}, d: 1}", "a.b.c: 2"], {"a/d": "1", "a.b.c": "2"}),
+        (["a: {b: [1, 2]}", "a.b[0]: 3"], {"a.b[0]": "3"}),
+        (["a[0].b: 1\na[1].b: 2\nab[0]: 3", "a[0].c: 4"], {"ab[0]": "3", "a[0].c": "4"}),
+        (["a[0]: 1\na[1]: 2", "a:"], {"a": ""}),
+        (["codes[404]: a\ncodes[500]: b", "codes[500]: c"], {"codes[404]": "a", "codes[500]": "c"}),
+        (["level.org: a\nlevel.com.shop: b", "level.org.x: c\nlevel.com: d"], None),
+        (["max-size: 1\nA: 1\nb_c: 1", "maxSize: 2\na: 2\nb.c: 2"], None),
+        (["db: {host: a}", "db: off"], {"db": "off"}),
+        (["db: {host: a}", "db: off", "db: {port: 1}"], {"db/port": "1"}),
+        (["a: {}\nb: {c: 1}\nd: {}", "a: {c: 2}\nb: {}"], {"a/c": "2", "b/c": "1", "d": "{}"}),
+        (["spring: {max-size: 1}", "spring.maxSize: 2"], {"spring.maxSize": "2"}),
+        (["spring: {org: a}", "spring: {org: {shop: b}}"], {"spring/org": "a", "spring/org/shop": "b"}),
+    ],
+)
+def test_a_later_document_replaces_whole_settings_and_no_others(read, documents, keys):
+    numbers = ",".join(str(number + 1) for number in range(len(documents)))
+    all_keys = read("a.yml", "\n".join(documents)) if keys is None else None
+    assert read("a.yml", "\n---\n".join(documents), "--documents", numbers) == (keys or all_keys)
+
+
+def test_a_profile_replaces_a_list_of_properties_in_the_chosen_order(read):
+    content = "hosts[0]=dev1\nhosts[1]=dev2\n#---\nspring.profiles=prod\nhosts[0]=prod1\n"
+    assert read("a.properties", content, "--documents", "1,2") == {"spring.profiles": "prod", "hosts[0]": "prod1"}
+    assert read("a.properties", content, "--documents", "2,1")["hosts[1]"] == "dev2"
+
+
+def test_a_kept_object_is_one_setting(read):
+    assert read("a.yml", "a: {b: 1}\n---\na: {c: 2}", "--documents", "1,2", "--keep-objects") == {"a": '{"c": 2}'}
+
+
+@pytest.mark.parametrize(
+    ("name", "content", "notes"),
+    [
+        ("application-prod.yaml", "a: [b]\nc: [d]", 1),
+        ("piped", "a: [b]\nspring: {main: x}", 1),
+        ("application.yml", "a: '[b]'", 0),
+        ("values.yml", "a: [b]", 0),
+    ],
+)
+def test_a_list_for_spring_gets_one_note_with_the_way_that_works(read, capfd, name, content, notes):
+    read(name, content)
+    assert len(re.findall(r"line 1: Spring misreads a list .* --dir config", capfd.readouterr().err)) == notes
+
+
+def test_a_scalar_in_json_has_the_type_on_which_both_versions_of_yaml_agree(read, capfd):
+    typed = {"False": "false", "TRUE": "true", "~": "null", "Null": "null", "": "null", "+12": "12", "-007": "-7"}
+    typed |= {
+        "0": "0",
+        "0x1F": "31",
+        "0.10": "0.10",
+        "-.5": "-0.5",
+        "+01.": "1.0",
+        "1.5e+3": "1.5e+3",
+        "!!int '3'": "3",
+    }
+    texts = ("no", "on", "tRue", "010", "08", "0o7", "1_000", "1e3", "1.5e3", "12:30", "1.2.3", ".", ".inf", "-0x1")
+    for written, expected in (typed | {text: f'"{text}"' for text in texts} | {"'False'": '"False"'}).items():
+        assert read("a.yml", f"a:\n- b: {written}") == {"a": f'[{{"b": {expected}}}]'}
+    assert not capfd.readouterr().err
+    assert read("a.yml", "a: &a False\nb: 0x1F\nc: [*a]") == {"a": "False", "b": "0x1F", "c": "[false]"}
 
 
 @pytest.mark.parametrize("dump", [json.dumps, yaml.safe_dump])

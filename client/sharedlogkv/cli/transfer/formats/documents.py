@@ -7,20 +7,21 @@
 | several other documents | none: they may be profiles, so the user must choose with `--documents` |
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable
 from typing import IO, Final
 
 from sharedlogkv.cli.options.sources import SourceArguments
 from sharedlogkv.cli.terminal.text import format_count
 from sharedlogkv.cli.transfer.collector import BadSource, Collector, quote
-from sharedlogkv.cli.transfer.formats import json_object, manifests, properties, toml_file, yaml_file
-from sharedlogkv.cli.transfer.formats.tree import Bare, Node, flatten
+from sharedlogkv.cli.transfer.formats import json_object, manifests, profiles, properties, toml_file, yaml_file
+from sharedlogkv.cli.transfer.formats.tree import Bare, Key, Node, flatten
 from sharedlogkv.cli.transfer.spool import open_spool
 
-_Layer = Iterator[tuple[bytes, bytes, str]]
-"""The names, values and origins of one document."""
-
 _CHOOSE: Final = "choose with --documents 1, or with --documents 1,2 to let the later one win"
+_SPRING_LIST: Final = (
+    "Spring misreads a list in a variable, because it is JSON; for Spring, store the file as one key with "
+    "`slkv put PREFIX/application.yml < FILE`, and start it with `slkv run --prefix PREFIX/ --dir config`"
+)
 
 
 def read(file: IO[bytes], name: str, format_name: str, collector: Collector, arguments: SourceArguments) -> None:
@@ -38,28 +39,18 @@ def read(file: IO[bytes], name: str, format_name: str, collector: Collector, arg
             documents = [toml_file.read(file, name)]
         else:
             documents = properties.read(file, name, collector)
-        _add(_choose(documents, objects, name, collector, arguments), collector, overrides=bool(arguments.documents))
-
-
-def _choose(
-    documents: list[Node], objects: list[Node] | None, name: str, collector: Collector, arguments: SourceArguments
-) -> list[_Layer]:
-    """Return a layer for each chosen document or Kubernetes object, with the highest precedence first."""
-    collector.is_secret = any(map(manifests.is_secret, objects or ()))
-    if objects is not None and not _wants_fields(arguments):
-        layers = [manifests.read_keys(each, collector) for each in objects]
-        if len(objects) > 1 and not arguments.documents:
-            collector.remark(name, f"the keys of {len(objects):,} objects are joined; --documents 1 takes the first")
-    else:
-        layers = [flatten(each, keeps_objects=arguments.keep_objects) for each in documents]
-        if collector.is_secret or (objects and not arguments.from_prefix):
-            result = "the Secret stays in base64" if collector.is_secret else "all fields of the ConfigMap become keys"
-            collector.remark(name, f"{result}, because of --format json, --from-prefix or --keep-objects")
-        if len(documents) > 1 and not arguments.documents:
-            raise BadSource(documents[1].origin, f"the second of {len(documents):,} documents begins here; {_CHOOSE}")
-    if any(number > len(layers) for number in arguments.documents):
-        raise BadSource(name, f"it has only {format_count(len(layers), 'document')}; correct --documents")
-    return [layers[number - 1] for number in reversed(arguments.documents)] or layers
+        collector.is_secret = any(map(manifests.is_secret, objects or ()))
+        is_spring = profiles.is_for_spring(documents, name)
+        if objects is not None and not _wants_fields(arguments):
+            keys = _join_objects(objects, name, collector, arguments.documents)
+        else:
+            if collector.is_secret or (objects and not arguments.from_prefix):
+                result = (
+                    "the Secret stays in base64" if collector.is_secret else "all fields of the ConfigMap become keys"
+                )
+                collector.remark(name, f"{result}, because of --format json, --from-prefix or --keep-objects")
+            keys = _read_settings(documents, name, arguments, is_spring=is_spring)
+        _add(keys, collector, is_spring=is_spring)
 
 
 def _wants_fields(arguments: SourceArguments) -> bool:
@@ -68,17 +59,40 @@ def _wants_fields(arguments: SourceArguments) -> bool:
     return arguments.format == "json" or arguments.keep_objects or field in manifests.FIELDS
 
 
-def _add(layers: list[_Layer], collector: Collector, *, overrides: bool) -> None:
-    """Take each name from its first layer. Another value in a further layer is a fault, unless `overrides`."""
-    earlier = dict[bytes, tuple[bytes, str]]()
-    for layer in layers:
-        own = {}
-        for name, value, origin in layer:
-            if name not in earlier:
-                if collector.add(name, value, origin) and isinstance(value, Bare) and value == b"null":
-                    collector.remark(origin, "null is imported as the text 'null'")
-                if len(layers) > 1:  # a single document of JSON may be larger than the memory
-                    own[name] = value, origin
-            elif not overrides and earlier[name][0] != value:
-                raise BadSource(origin, f"{quote(name)} has another value in {earlier[name][1]}; {_CHOOSE}")
-        earlier |= own
+def _choose(documents: list[Node], name: str, numbers: tuple[int, ...]) -> list[Node]:
+    if any(number > len(documents) for number in numbers):
+        raise BadSource(name, f"it has only {format_count(len(documents), 'document')}; correct --documents")
+    return [documents[number - 1] for number in numbers] or documents
+
+
+def _join_objects(objects: list[Node], name: str, collector: Collector, numbers: tuple[int, ...]) -> Iterable[Key]:
+    if len(objects) > 1 and not numbers:
+        collector.remark(name, f"the keys of {len(objects):,} objects are joined; --documents 1 takes the first")
+    keys = dict[bytes, Key]()
+    for each in _choose(objects, name, numbers):
+        for key in manifests.read_keys(each, collector):
+            if not numbers and (first := keys.get(key.name, key)).value != key.value:
+                raise BadSource(key.origin, f"{quote(key.name)} has another value in {first.origin}; {_CHOOSE}")
+            keys[key.name] = key
+    return keys.values()
+
+
+def _read_settings(documents: list[Node], name: str, arguments: SourceArguments, *, is_spring: bool) -> Iterable[Key]:
+    if len(documents) > 1 and not arguments.documents:
+        raise BadSource(documents[1].origin, f"the second of {len(documents):,} documents begins here; {_CHOOSE}")
+    chosen, keeps_objects = _choose(documents, name, arguments.documents), arguments.keep_objects
+    if len(documents) > 1:  # a single document of JSON may be larger than the memory
+        documents = [profiles.merge(chosen, is_spring=is_spring, keeps_objects=keeps_objects)]
+    return flatten(documents[0], keeps_objects=keeps_objects) if documents else ()
+
+
+def _add(keys: Iterable[Key], collector: Collector, *, is_spring: bool) -> None:
+    first_list = None
+    for name, value, origin in keys:
+        if collector.add(name, value, origin) and isinstance(value, Bare):
+            if value and value.format_json() == b"null":
+                collector.remark(origin, f"null is imported as the text '{value.decode()}'")
+            elif value.startswith(b"["):
+                first_list = first_list or origin
+    if is_spring and first_list:
+        collector.remark(first_list, _SPRING_LIST)

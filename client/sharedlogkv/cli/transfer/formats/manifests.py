@@ -1,11 +1,11 @@
 """ConfigMaps and Secrets of Kubernetes, alone or in a List. Their keys are those that a pod would get."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable
 from typing import Final
 
 from sharedlogkv.cli.transfer.collector import BadSource, Collector, quote
 from sharedlogkv.cli.transfer.formats.text import parse_base64
-from sharedlogkv.cli.transfer.formats.tree import Bare, Node, build_repetition_error
+from sharedlogkv.cli.transfer.formats.tree import Bare, Key, Node, build_repetition_error
 
 FIELDS: Final = frozenset({b"data", b"binaryData", b"stringData", b"metadata"})
 
@@ -37,16 +37,16 @@ def is_secret(node: Node) -> bool:
     return _get_kind(node) == b"Secret"
 
 
-def read_keys(node: Node, collector: Collector) -> Iterator[tuple[bytes, bytes, str]]:
-    """Yield the name, the value and the origin of each key of an object. Raises `BadSource`."""
+def read_keys(node: Node, collector: Collector) -> Iterable[Key]:
+    """Return the keys of an object. Raises `BadSource`."""
     if (fields := _IS_BASE64.get(_get_kind(node))) is None:
         collector.remark(node.origin, "left out, because it is neither a ConfigMap nor a Secret")
-        return
+        return ()
     assert isinstance(node.value, dict)
     for field, member in node.value.items():
         if field not in (*fields, b"apiVersion", b"kind", b"metadata", b"type", b"immutable"):
             raise BadSource(member.origin, f"this kind has no field {quote(field)}; check its name and indentation")
-    keys = dict[bytes, tuple[bytes, str]]()
+    keys = dict[bytes, Key]()
     for field, is_base64 in fields.items():
         members, origin = _get(node, field)
         if not isinstance(members, dict) and members not in (b"", b"null", b"~"):
@@ -55,10 +55,10 @@ def read_keys(node: Node, collector: Collector) -> Iterator[tuple[bytes, bytes, 
             if not isinstance(value, bytes):
                 raise BadSource(origin, f"the value of {quote(name)} must be a text; put it in quotes, or after `|`")
             if name in keys and field != b"stringData":  # which wins over `data`, as in the API server
-                raise build_repetition_error(name, origin, keys[name][1])
+                raise build_repetition_error(name, origin, keys[name].origin)
             text = b"" if isinstance(value, Bare) and value == b"null" else value
-            keys[name] = parse_base64(text.decode("latin-1"), origin) if is_base64 else text, origin
-    yield from ((name, value, origin) for name, (value, origin) in keys.items())
+            keys[name] = Key(name, parse_base64(text.decode("latin-1"), origin) if is_base64 else text, origin)
+    return keys.values()
 
 
 def _get(node: Node, name: bytes) -> Node:

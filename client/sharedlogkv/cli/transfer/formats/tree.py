@@ -17,6 +17,18 @@ class Bare(bytes):
 
     __slots__ = ()
 
+    def format_json(self) -> bytes:
+        """Return the form that the value has in JSON."""
+        return self
+
+
+class Key(NamedTuple):
+    """The name and the value of a key, with its file and line."""
+
+    name: bytes
+    value: bytes
+    origin: str
+
 
 class Node(NamedTuple):
     """A value with its file and line.
@@ -29,21 +41,21 @@ class Node(NamedTuple):
     origin: str
 
 
-def flatten(node: Node, path: tuple[bytes, ...] = (), *, keeps_objects: bool) -> Iterator[tuple[bytes, bytes, str]]:
-    """Yield the name, the value and the origin of each key of a document. Raises `BadSource`."""
+def flatten(node: Node, path: tuple[bytes, ...] = (), *, keeps_objects: bool) -> Iterator[Key]:
+    """Yield the keys of a document. Raises `BadSource`."""
     value, origin = node
     check_depth(len(path), origin)
     if isinstance(value, bytes | list) or (path and keeps_objects):
         if not path:
             raise BadSource(origin, "expected names with values, such as `name: value`, and not a list or a text")
-        yield b"/".join(path), value if isinstance(value, bytes) else _format_json(node, len(path)), origin
+        yield Key(b"/".join(path), value if isinstance(value, bytes) else Bare(_format_json(node, len(path))), origin)
         return
     is_empty = True
     for name, member in value.items() if isinstance(value, dict) else value:
         is_empty = False
         yield from flatten(member, path if name is None else (*path, name), keeps_objects=keeps_objects)
     if is_empty and path:
-        yield b"/".join(path), b"{}", origin
+        yield Key(b"/".join(path), b"{}", origin)
 
 
 def _format_json(node: Node, depth: int) -> bytes:
@@ -55,7 +67,7 @@ def _format_json(node: Node, depth: int) -> bytes:
         members = (_format_string(name, origin) + b": " + _format_json(each, depth + 1) for name, each in value.items())
         return b"{%s}" % b", ".join(members)
     assert isinstance(value, bytes)
-    return value if isinstance(value, Bare) else _format_string(value, origin)
+    return value.format_json() if isinstance(value, Bare) else _format_string(value, origin)
 
 
 def _format_string(value: bytes, origin: str) -> bytes:

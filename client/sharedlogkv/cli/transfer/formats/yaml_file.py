@@ -1,5 +1,7 @@
 """YAML. Scalars stay as they are written, so `no`, `010` and `1.10` are text. Aliases and merge keys are resolved.
 
+Within a value in JSON, such as a list, a scalar is a number, a truth value or null if YAML 1.1 and 1.2 agree on that.
+
 The nodes are built from PyYAML's events. Its loaders accept repeated names, and limit neither aliases nor depth.
 """
 
@@ -17,8 +19,9 @@ _ALIAS_LIMIT_BYTES: Final = 16 << 20
 
 _LOADER: Final = getattr(yaml, "CBaseLoader", yaml.BaseLoader)
 _KNOWN_TAG: Final = re.compile(r"!|tag:yaml.org,2002:(str|int|float|bool|null|timestamp|binary|merge|map|seq|set|omap)")
-_BARE: Final = re.compile(r"true|false|null|-?(0|[1-9][0-9]*)(\.(0|[0-9]*[1-9]))?")
-"""In a list, these need no quotes, because a reader of JSON would write them in the same way."""
+_WORD: Final = re.compile(rb"true|True|TRUE|false|False|FALSE|null|Null|NULL|~|")
+_INTEGER: Final = re.compile(rb"[-+]?(0*[0-7]|[1-9][0-9]*)|0x[0-9a-fA-F]{1,1000}")
+_FLOAT: Final = re.compile(rb"(?:\+|(-))?(?=\.?[0-9])0*+([0-9]*)\.([0-9]*)([eE][-+][0-9]+)?")
 _LOST_VALUE: Final = re.compile(r"[ \t]+#[^\s#]")
 _JAVA_ESCAPE: Final = re.compile(r"\\([:=#]|u[0-9A-Fa-f]{4})")
 
@@ -47,6 +50,20 @@ def _translate(error: yaml.MarkedYAMLError, text: str, name: str) -> BadSource:
     context = f" {error.context} from line {start + 1}" if error.context else ""
     cause = f"not valid YAML: {error.problem}{context}; check the indentation and the quotes"
     return BadSource(f"{name}, line {line + 1}", cause)
+
+
+class _Typed(Bare):
+    """A scalar that is no text, as it is written."""
+
+    __slots__ = ()
+
+    def format_json(self) -> bytes:
+        if _WORD.fullmatch(self):
+            return self.lower() if self.isalpha() else b"null"
+        if parts := _FLOAT.fullmatch(self):
+            sign, whole, fraction, exponent = parts.groups(b"")
+            return sign + (whole or b"0") + b"." + (fraction or b"0") + exponent
+        return b"%d" % int(self, 16) if self.startswith(b"0x") else re.sub(rb"^\+?(-?)0*(?=.)", rb"\1", self)
 
 
 class _Composer:
@@ -106,17 +123,15 @@ class _Composer:
         self._bytes += len(value)
         if tag == "binary":
             return parse_base64("".join(event.value.split()), origin)
-        if event.style or tag in ("str", "!"):
+        if tag in ("str", "!") or (event.style and tag not in ("int", "float", "bool")):
             return value
         if re.match(r"([\w.-]+:)?\xa0", event.value):  # YAML would take the indentation or the name as text
             raise BadSource(origin, "there is a no-break space; use a plain space, or put the value in quotes")
-        if event.value in ("~", "Null", "NULL"):
-            self._collector.remark(origin, f"null is imported as the text '{event.value}'")
-        elif not value and _LOST_VALUE.match(self._text, event.end_mark.index):
+        if not value and _LOST_VALUE.match(self._text, event.end_mark.index):
             self._collector.remark(origin, "the value is empty, because `#` begins a comment in YAML; quotes keep it")
         elif _JAVA_ESCAPE.search(event.value):
             self._collector.remark(origin, "the backslash stays; if the file is not YAML, add --format properties")
-        return Bare(value) if _BARE.fullmatch(event.value) else value
+        return _Typed(value) if any(form.fullmatch(value) for form in (_WORD, _INTEGER, _FLOAT)) else value
 
     def _read_mapping(self, depth: int) -> dict[bytes, Node]:
         """A mapping's own names win over merged ones, and earlier merged ones over later (yaml.org/type/merge.html)."""
