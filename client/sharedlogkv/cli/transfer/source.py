@@ -2,7 +2,7 @@
 
 import contextlib
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Set
 from dataclasses import dataclass
 from typing import IO, Final
 
@@ -76,13 +76,16 @@ class Source:
 
 
 @contextlib.contextmanager
-def open_source(arguments: SourceArguments, prefix: bytes, *, store_name: str = "") -> Iterator[Source]:
+def open_source(
+    arguments: SourceArguments, prefix: bytes, *, store_name: str = "", layout: Set[bytes] = frozenset()
+) -> Iterator[Source]:
     """Read `arguments.source`, and yield its keys below `prefix`.
 
     Args:
         arguments: those of `slkv import`.
         prefix: as the user typed it; empty for all keys.
         store_name: the name of the store, if it is known. In a folder of backups, its own are preferred.
+        layout: the result of `read_former_layout` for the prefix.
 
     Raises:
         CommandFailed: the source can't be read, or has a fault.
@@ -95,7 +98,7 @@ def open_source(arguments: SourceArguments, prefix: bytes, *, store_name: str = 
             if file is None:
                 read_folder(parse_path(name), collector, skips_ignored=arguments.skip_ignored)
             elif format_name in _DOCUMENT_FORMATS:
-                documents.read(file, name, format_name, collector, arguments)
+                documents.read(file, name, format_name, collector, arguments, layout)
             elif format_name == "env":
                 env.read(file, name, collector, is_certain=bool(arguments.format or recognise_name(name)))
             elif format_name == "consul":

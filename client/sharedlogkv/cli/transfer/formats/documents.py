@@ -4,10 +4,12 @@
 |---|---|
 | one document | its settings |
 | ConfigMaps and Secrets | the data of all; a name with two values is a fault |
+| one of these, for a prefix in the layout of `former_layout.py` | its fields, such as `data/A` |
 | several other documents | none: they may be profiles, so the user must choose with `--documents` |
 """
 
-from collections.abc import Iterable
+import contextlib
+from collections.abc import Iterable, Set
 from typing import IO, Final
 
 from sharedlogkv.cli.options.sources import SourceArguments
@@ -18,14 +20,20 @@ from sharedlogkv.cli.transfer.formats.tree import Bare, Key, Node, flatten
 from sharedlogkv.cli.transfer.spool import open_spool
 
 _CHOOSE: Final = "choose with --documents 1, or with --documents 1,2 to let the later one win"
+_FORMER_LAYOUT: Final = (
+    "the prefix has the object's fields as keys, such as `kind`, so it keeps this layout; "
+    "--format yaml gives only the decoded data, also for JSON, and --format json only the fields"
+)
 _SPRING_LIST: Final = (
     "Spring misreads a list in a variable, because it is JSON; for Spring, store the file as one key with "
     "`slkv put PREFIX/application.yml < FILE`, and start it with `slkv run --prefix PREFIX/ --dir config`"
 )
 
 
-def read(file: IO[bytes], name: str, format_name: str, collector: Collector, arguments: SourceArguments) -> None:
-    """Give the keys of a file to `collector`. Raises `BadSource`."""
+def read(
+    file: IO[bytes], name: str, format_name: str, collector: Collector, arguments: SourceArguments, layout: Set[bytes]
+) -> None:
+    """Give the keys of a file to `collector`. `layout` is from `read_former_layout`. Raises `BadSource`."""
     with open_spool() as seen:
         objects = None
         if format_name == "json":
@@ -41,14 +49,14 @@ def read(file: IO[bytes], name: str, format_name: str, collector: Collector, arg
             documents = properties.read(file, name, collector)
         collector.is_secret = any(map(manifests.is_secret, objects or ()))
         is_spring = profiles.is_for_spring(documents, name)
-        if objects is not None and not _wants_fields(arguments):
+        if objects is not None and layout and len(documents) == 1 and not _chooses_layout(arguments):
+            keys = _keep_layout(documents[0], objects, name, collector, layout)
+        elif objects is not None and not _wants_fields(arguments):
             keys = _join_objects(objects, name, collector, arguments.documents)
         else:
             if collector.is_secret or (objects and not arguments.from_prefix):
-                result = (
-                    "the Secret stays in base64" if collector.is_secret else "all fields of the ConfigMap become keys"
-                )
-                collector.remark(name, f"{result}, because of --format json, --from-prefix or --keep-objects")
+                end = "the Secret stays in base64" if collector.is_secret else "all fields of the ConfigMap become keys"
+                collector.remark(name, f"{end}, because of --format json, --from-prefix or --keep-objects")
             keys = _read_settings(documents, name, arguments, is_spring=is_spring)
         _add(keys, collector, is_spring=is_spring)
 
@@ -57,6 +65,22 @@ def _wants_fields(arguments: SourceArguments) -> bool:
     """Return whether the options treat a ConfigMap or a Secret as any other document, with keys such as `data/A`."""
     field = (arguments.from_prefix or b"").partition(b"/")[0]
     return arguments.format == "json" or arguments.keep_objects or field in manifests.FIELDS
+
+
+def _chooses_layout(arguments: SourceArguments) -> bool:
+    return bool(arguments.format or arguments.keep_objects or arguments.from_prefix or arguments.documents)
+
+
+def _keep_layout(
+    document: Node, objects: list[Node], name: str, collector: Collector, present: Set[bytes]
+) -> Iterable[Key]:
+    """Return the fields, and also the data if an import of version 0.4 has put it beside them."""
+    collector.remark(name, _FORMER_LAYOUT)
+    fields, data = {key.name: key for key in flatten(document, keeps_objects=False)}, {}
+    with contextlib.suppress(BadSource):  # version 0.3 did not check the data
+        data = {key.name: key for each in objects for key in manifests.read_keys(each, collector)}
+    has_both = not present.isdisjoint(data.keys() - manifests.HEAD - fields.keys())
+    return (fields | data if has_both else fields).values()
 
 
 def _choose(documents: list[Node], name: str, numbers: tuple[int, ...]) -> list[Node]:

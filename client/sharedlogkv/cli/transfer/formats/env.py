@@ -87,6 +87,8 @@ def _read_value(window: TextWindow, origin: str, collector: Collector) -> str:
             collector.remark(origin, "the value is the whole rest of the line, unlike in a shell; quotes say so")
     elif mark == "`":
         collector.remark(origin, "the backticks are taken as quotes, as in Node.js; no command is run")
+        for inner in filter(None, map(ASSIGNMENT.match, written.split("\n")[1:])):  # version 0.3 made keys of them
+            collector.leave_out(inner["name"].encode(), origin, "an assignment between backticks is part of the value")
     if mark != "'" and _EXPANSION.search(written):
         collector.remark(origin, "the value is taken as written, and nothing is expanded; single quotes say so")
     return _unescape(written, origin) if mark == '"' else written

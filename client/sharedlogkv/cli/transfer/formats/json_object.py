@@ -26,7 +26,7 @@ from sharedlogkv.cli.transfer.spool import Spool, open_spool
 _BASE64_MEMBER: Final = "$base64"
 _BASE64_NAME: Final = "$base64:"
 _MANIFEST: Final = re.compile(
-    r'"kind":"(ConfigMap|Secret|List)|"apiVersion":"v1","(\w*data|items)":[{\[]', re.IGNORECASE
+    r'"kind":"(ConfigMap|Secret|List)(List)?"|"apiVersion":"v1","(\w*data|items)":[{\[]', re.IGNORECASE
 )
 """kubectl sorts the members, so `kind` may come after much data."""
 

@@ -9,11 +9,15 @@ from sharedlogkv.cli.transfer.formats.tree import Bare, Key, Node, build_repetit
 
 FIELDS: Final = frozenset({b"data", b"binaryData", b"stringData", b"metadata"})
 
+HEAD: Final = frozenset({b"apiVersion", b"kind", b"metadata", b"type", b"immutable"})
+"""The fields beside the data."""
+
 _IS_BASE64: Final = {
     b"ConfigMap": {b"data": False, b"binaryData": True},
     b"Secret": {b"data": True, b"stringData": False},
 }
 _LISTS: Final = (b"List", b"ConfigMapList", b"SecretList")
+KINDS: Final = (*_IS_BASE64, *_LISTS)
 
 
 def find_objects(documents: list[Node], collector: Collector) -> list[Node] | None:
@@ -44,7 +48,7 @@ def read_keys(node: Node, collector: Collector) -> Iterable[Key]:
         return ()
     assert isinstance(node.value, dict)
     for field, member in node.value.items():
-        if field not in (*fields, b"apiVersion", b"kind", b"metadata", b"type", b"immutable"):
+        if field not in (*fields, *HEAD):
             raise BadSource(member.origin, f"this kind has no field {quote(field)}; check its name and indentation")
     keys = dict[bytes, Key]()
     for field, is_base64 in fields.items():
