@@ -12,7 +12,6 @@ from sharedlogkv.cli.backup.file_format import BackupReader, BackupWriter
 from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.backup.storage import LocalStorage
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
-from sharedlogkv_operator.core.backup.job_manifests import RESULT_OPTION
 from tests.support.replica.contents import fill, read_contents, with_store
 from tests.support.replica.led_store import HTTP_PORT, LedStore
 from tests.support.waiting import wait_until
@@ -134,7 +133,7 @@ def test_a_backup_expires_by_its_age(start_store, back_up, tmp_path):
     )
 
 
-def test_a_refused_deletion_stops_no_other_step_and_fails_all_but_a_job(
+def test_a_refused_deletion_stops_no_other_step_and_fails_only_a_strict_retention(
     start_store, slkv, back_up, tmp_path, monkeypatch
 ):
     url, delete = start_store().url, LocalStorage.delete
@@ -146,11 +145,10 @@ def test_a_refused_deletion_stops_no_other_step_and_fails_all_but_a_job(
         delete(storage, location)
 
     monkeypatch.setattr(LocalStorage, "delete", refuse_one)
-    monkeypatch.setattr("sharedlogkv.cli.backup.summary._write_result", lambda *_: None)
-    new = back_up(url, "--keep=1", RESULT_OPTION)
+    new = back_up(url, "--keep=1")
     assert (names(tmp_path), new["deleted"]) == ({locked["name"], new["name"]}, 2)
     assert new["warnings"] == ["kept 1 expired backup: it is locked"]
-    result = slkv(url, "backup", tmp_path, "--keep=1")
+    result = slkv(url, "backup", tmp_path, "--keep=1", "--strict-retention")
     assert (result.status, "saved" in result.output, len(names(tmp_path))) == (ExitStatus.ACCESS_DENIED, True, 2)
 
 

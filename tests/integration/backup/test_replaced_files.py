@@ -45,6 +45,17 @@ def test_the_backup_of_another_store_is_kept_unless_replace_is_given(start_store
     assert read_tree(tmp_path)["a.replaced-1"] == old
 
 
+@pytest.mark.parametrize(("mode", "warnings"), [(0o644, 1), (0o640, 1), (0o600, 0)])
+def test_a_file_keeps_its_readers_with_a_warning(start_store, slkv, tmp_path, mode, warnings):
+    url, path = start_store().url, tmp_path / "a"
+    path.touch()
+    path.chmod(mode)
+    for _ in ("over an empty file", "over a backup"):
+        result = slkv(url, "backup", path, "-ojson")
+        assert len(result.json()["warnings"]) == result.notes.count("warning: others may read") == warnings
+        assert path.stat().st_mode & 0o777 == mode
+
+
 def test_no_copy_displaces_the_only_backup_of_a_store_and_none_piles_up(start_store, slkv, tmp_path):
     urls, path = [start_store().url for _ in range(4)], tmp_path / "a"
     stores = {slkv(url, "backup", path, "-ojson").json()["store"] for url in urls * 2}

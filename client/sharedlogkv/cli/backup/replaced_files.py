@@ -74,6 +74,14 @@ def keep_copy(file: Location, reason: str) -> str:
     return f"the replaced {file.text} {reason}; it is kept as {copy}"
 
 
+def check_readers(target: Location, header: Header) -> list[str]:
+    """Return a warning if others may read a plain backup. Its file has kept its mode, because they may depend on it."""
+    is_file = target.is_local and not target.is_standard_output and (path := parse_path(target.text)).is_file()
+    if is_file and not header.is_encrypted and path.stat().st_mode & 0o044:
+        return [f"warning: others may read {target.text}, with all values and password hashes; `chmod 600` ends that"]
+    return []
+
+
 def _may_overwrite(copy: Location, new: Header | None) -> bool:
     """Return whether the name of a copy is free for the backup `new`. None stands for a file that is no backup."""
     if copy.is_local and not os.access(path := parse_path(copy.text), os.R_OK):

@@ -15,7 +15,7 @@ from sharedlogkv.cli.backup.file_format import open_writer
 from sharedlogkv.cli.backup.folder import Folder, read_folder_if_allowed
 from sharedlogkv.cli.backup.header import NO_STORE, AccountSummary, EventualSource, Header, Origin
 from sharedlogkv.cli.backup.locations import Location, parse_location
-from sharedlogkv.cli.backup.replaced_files import Replaced, judge_replaced, keep_copy
+from sharedlogkv.cli.backup.replaced_files import Replaced, check_readers, judge_replaced, keep_copy
 from sharedlogkv.cli.backup.replicas import CONNECTIONS_PER_URL, MapState, open_best_replica
 from sharedlogkv.cli.backup.summary import Summary, check_result_file
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
@@ -35,8 +35,6 @@ from sharedlogkv.client.model import PAGE_ITEMS, Json
 from sharedlogkv.client.past.states import State
 
 _NAME_CHARACTERS: Final = 300  # so that the first line stays within its limit
-_JOB_RESULT_FILE: Final = "/dev/termination-log"
-"""The operator shows the warnings of this result. A failure of its Job would only take further backups."""
 
 
 async def save_backup(store: Store, arguments: BackupArguments) -> None:
@@ -88,7 +86,7 @@ def _finish(
     if target.is_folder:
         summary = clean_up(folder, summary, arguments, problem=problem)
     summary.show("saved", arguments, is_output_taken=target.is_standard_output)
-    if summary.retention_status is not ExitStatus.OK and arguments.result_file != _JOB_RESULT_FILE:
+    if arguments.strict_retention and summary.retention_status is not ExitStatus.OK:
         raise CommandFailed("the backup is complete, but expired backups can't be deleted", summary.retention_status)
 
 
@@ -126,6 +124,8 @@ def _parse_target(arguments: BackupArguments) -> Location:
         raise CommandFailed("--keep and --keep-for need a folder; end the target with /", ExitStatus.USAGE)
     if target.is_folder and arguments.at is not None:
         raise CommandFailed("--at needs a file: in a folder, it would count as an old backup", ExitStatus.USAGE)
+    if arguments.strict_retention and not has_retention:
+        streams.warn_unused("--strict-retention", "without --keep or --keep-for no backup expires")
     if arguments.replace and (target.is_folder or target.is_standard_output):
         streams.warn_unused("--replace", "the target is no file")
     return target
@@ -194,6 +194,7 @@ async def _write(
             advance(len(page.document["items"]))
         writer.finish()
         warnings = [keep_copy(target, reason)] if reason else []
+    warnings += check_readers(target, header)
     if replaced is not None and not reason:
         streams.note(f"replaced the backup of {replaced.time}, which had {format_count(replaced.expected_keys, 'key')}")
     return Summary(location, header, writer.totals, writer.size_bytes, warnings=warnings)

@@ -25,6 +25,7 @@ _STORE_OPTIONS: Final = {
     "--consistency": "consistency",
     "--keep": "keep_count",
     "--keep-for": "keep_for",
+    "--strict-retention": "strict_retention",
     "--replace": "replace",
     "--allow-empty": "allow_empty",
 }
@@ -56,6 +57,7 @@ class BackupArguments(LocationArguments):
     consistency: Literal["eventual", "linearizable"] | None
     keep_count: int | None
     keep_for: types.KeepFor | None
+    strict_retention: bool
     replace: bool
 
 
@@ -69,6 +71,7 @@ def _add_backup(command: Parser) -> None:
     add("--keep", dest="keep_count", metavar="N", type=types.parse_positive, help="keep the store's N newest backups")
     summary = "keep the backups of this time, such as 30d; with --keep, those that either option keeps"
     add("--keep-for", metavar="DURATION", type=types.parse_keep_for, help=summary)
+    add("--strict-retention", action="store_true", help="fail if an expired backup can't be deleted (default: warn)")
     add("--replace", action="store_true", help="replace any backup, and keep no copy of a fuller one")
     add_recipients(command)
     command.epilog = "In the operator's clones, $SLKV_CLONE makes an --at before the store's creation an error."
