@@ -46,7 +46,7 @@ from sharedlogkv.client.transactions import (
 )
 from sharedlogkv.client.transport import Transport
 from sharedlogkv.client.watch import Watch
-from sharedlogkv.inputs.addresses import complete_store_url
+from sharedlogkv.inputs.addresses import complete_store_url, split_list
 from sharedlogkv.inputs.files import Content, create_client_context, load_key_pair, read_file
 from sharedlogkv.inputs.saved import parse_token
 from sharedlogkv.inputs.store_access import read_store_access
@@ -76,8 +76,9 @@ class Store:
     There, a write is retried only if it is certain that nothing was written.
 
     Args:
-        urls: the URL of the store's Service, or the URLs of several replicas. An address without a scheme gets `https`
-            if a CA or a certificate is given, or if a token would leave this machine. Otherwise it gets `http`.
+        urls: the URL of the store's Service, or the URLs of several replicas, as a list or with commas. An address
+            without a scheme gets `https` if a CA or a certificate is given, or if a token would leave this machine.
+            Otherwise it gets `http`.
         bearer_token: the secret of a user or a service account. A function is called for each request, so
             `Path(...).read_text` follows a file that is renewed.
         ca_file: PEM file with the CAs to trust, instead of the system's CAs. Files of certificates are read once.
@@ -128,11 +129,12 @@ class Store:
         if not timeout_seconds > 0:
             raise ValueError(f"timeout_seconds is {timeout_seconds}; it must be greater than 0")
         tls = build_tls_context(ca, ca_file, cert_file, key_file)
+        text = urls if isinstance(urls, str) else ",".join(checks.sequence("urls", urls, (str,)))
         self._create_transport = functools.partial(
             Transport,
             [
                 complete_store_url(url, has_tls_files=tls is not None, has_token=bool(bearer_token))
-                for url in ([urls] if isinstance(urls, str) else checks.sequence("urls", urls, (str,)))
+                for url in split_list(text)
             ],
             bearer_token=bearer_token,
             tls=tls,

@@ -12,7 +12,7 @@ from aiohttp.test_utils import RawTestServer
 
 from sharedlogkv.cli.connection import build_token_reader
 from sharedlogkv.cli.errors import CommandFailed
-from sharedlogkv.client import Compare, Put, Store
+from sharedlogkv.client import BlockingStore, Compare, Put, Store
 from sharedlogkv.inputs.store_access import read_store_access
 
 
@@ -68,6 +68,15 @@ def test_a_wrong_variable_fails_at_once(variables: dict, message: str, monkeypat
     monkeypatch.setattr(os, "environ", variables)
     with pytest.raises((OSError, ValueError), match=message):
         Store()
+
+
+@pytest.mark.asyncio
+async def test_a_text_may_have_several_urls_as_in_the_variable(echo_url: str) -> None:
+    for urls in (f"{echo_url},{echo_url}", f" {echo_url}/, {echo_url},\n", [f"{echo_url},{echo_url}", echo_url]):
+        assert await read_credentials(Store(urls, bearer_token="one")) == b"Bearer one"
+    for client in (Store, BlockingStore):
+        with pytest.raises(ValueError, match="at least one URL"):
+            client(" , ")
 
 
 def test_the_default_address_is_that_of_slkv_serve() -> None:
