@@ -2,10 +2,9 @@
 
 import logging
 import os
-import signal
 import sys
 from collections.abc import Mapping, Sequence
-from typing import NoReturn
+from typing import Final, NoReturn
 
 from sharedlogkv.cli import quick_start
 from sharedlogkv.cli.arguments import parse_arguments
@@ -14,6 +13,9 @@ from sharedlogkv.cli.errors import CommandExited, CommandFailed, ExitStatus, Sig
 from sharedlogkv.cli.records import Arguments
 from sharedlogkv.cli.terminal import signals, streams
 from sharedlogkv.dependencies import explain_missing_package
+
+_POSIX_COMMANDS: Final = ("run", "lock", "serve", "import", "export", "backup", "backups", "restore")
+"""They need process groups, or the locks and modes of files. So do `check-kafka` and all of `kubectl slkv`."""
 
 
 def main(*, is_plugin: bool = False) -> NoReturn:
@@ -27,7 +29,7 @@ def main(*, is_plugin: bool = False) -> NoReturn:
     except Signalled as signalled:
         signals.end_by_signal(signalled.number)
     except BrokenPipeError:
-        signals.end_by_signal(signal.SIGPIPE)
+        signals.end_by_signal(signals.SIGPIPE)
 
 
 def main_as_plugin() -> NoReturn:
@@ -41,8 +43,11 @@ def run(words: Sequence[str], environ: Mapping[str, str], *, is_plugin: bool = F
     `is_process` says that the process does nothing else, so that it may be tuned for a quick start.
     """
     if words and words[0] == "check-kafka" and not is_plugin:
+        _require_posix("slkv check-kafka")
         return _check_kafka(words[1:], environ)
     arguments = parse_arguments(words, environ, is_plugin=is_plugin)
+    if is_plugin or arguments.command in _POSIX_COMMANDS:
+        _require_posix("kubectl slkv" if is_plugin else f"slkv {arguments.command}")
     try:
         with explain_missing_package("slkv"):
             is_get = arguments.command == "get" and not is_plugin
@@ -57,6 +62,11 @@ def run(words: Sequence[str], environ: Mapping[str, str], *, is_plugin: bool = F
     except CommandExited as exited:
         return exited.status
     return ExitStatus.OK
+
+
+def _require_posix(command: str) -> None:
+    if not signals.IS_POSIX:
+        sys.exit(f"slkv: `{command}` needs Linux or macOS; on Windows, run it in WSL")
 
 
 def _check_kafka(words: Sequence[str], environ: Mapping[str, str]) -> int:

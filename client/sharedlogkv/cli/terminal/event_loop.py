@@ -13,7 +13,7 @@ from functools import partial
 from types import FrameType
 
 from sharedlogkv.cli.errors import Signalled
-from sharedlogkv.cli.terminal.signals import list_handled, raise_signalled
+from sharedlogkv.cli.terminal.signals import IS_POSIX, list_handled, raise_signalled
 
 
 def run_until_signalled(command: Coroutine[object, None, None]) -> None:
@@ -36,7 +36,8 @@ def run_until_signalled(command: Coroutine[object, None, None]) -> None:
             loop = runner.get_loop()
             sys.unraisablehook = raise_again
             for number in numbers:
-                loop.add_signal_handler(number, lambda: None)  # Makes the signal wake a loop that is about to sleep.
+                if IS_POSIX:  # Makes the signal wake a loop that is about to sleep. Windows' loop does so by itself.
+                    loop.add_signal_handler(number, lambda: None)
                 signal.signal(number, partial(_interrupt, loop))
             try:
                 runner.run(command)

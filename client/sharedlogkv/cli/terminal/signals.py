@@ -7,7 +7,11 @@ from typing import Final, NoReturn
 
 from sharedlogkv.cli.errors import Signalled
 
-_NUMBERS: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+IS_POSIX: Final = hasattr(signal, "SIGHUP")
+"""False on Windows."""
+SIGPIPE: Final = getattr(signal, "SIGPIPE", 13)
+
+_NUMBERS: Final = (signal.SIGINT, signal.SIGTERM, *([signal.SIGHUP] if IS_POSIX else []))
 
 
 def install_handlers() -> None:
@@ -29,6 +33,7 @@ def raise_signalled(number: int, _frame: FrameType | None = None) -> NoReturn:
 
 def end_by_signal(number: int) -> NoReturn:
     """End as if the signal had no handler. Only then does Ctrl-C also stop the shell's loop around the command."""
-    signal.signal(number, signal.SIG_DFL)
-    signal.raise_signal(number)
+    if IS_POSIX:  # Windows would end with status 3, which means that a key is missing.
+        signal.signal(number, signal.SIG_DFL)
+        signal.raise_signal(number)
     sys.exit(128 + number)  # Reached as PID 1 of a container, which ignores signals without a handler.
