@@ -25,6 +25,17 @@ def test_a_found_key_is_changed_and_the_change_arrives_in_a_second_window(store,
     first.expect(NAMES, "flags/Dark-mode", "flags/darker")
 
 
+def test_a_search_shows_whole_keys_and_marks_the_match(store, log_in) -> None:
+    keys = ("helm/kube-prometheus-stack/alertmanager/spec/minReplicas", "helm/kube-prometheus-stack/my replicas 2")
+    store.transact(*({"put": key, "value": "1"} for key in keys))
+    is_whole = f"[...document.querySelectorAll('{NAMES}')].every(each => each.scrollWidth <= each.clientWidth)"
+    window = log_in()
+    window.fill("#search", "replicas")
+    window.expect(NAMES, *keys)
+    window.expect("#tree mark", "Replicas", "replicas")
+    window.wait_for(is_whole)
+
+
 def test_a_large_folder_has_pages_and_a_prefix_jumps_into_it(store, log_in) -> None:
     names = [f"{number:03}" for number in range(128)]
     store.transact(*({"put": f"many/{name}", "value": ""} for name in names))

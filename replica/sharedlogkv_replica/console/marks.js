@@ -33,10 +33,17 @@ export const listHidden = (key) => [
 ];
 
 /** A key or a part of it. Its hidden characters appear as the escapes that the search and a new key accept. */
-export const Name = ({ bytes }) =>
-  markMatches(toEscaped(bytes), ESCAPE, (found) =>
-    found === "\\\\" ? found : html`<span class="sign-of" title=${nameEscape(found)}>${found}</span>`,
-  );
+export const Name = ({ bytes, search }) =>
+  markMatches(toEscaped(bytes), search ? buildSearchPattern(search) : ESCAPE, (found) => {
+    if (found[0] !== "\\") return html`<mark>${found}</mark>`;
+    return found === "\\\\" ? found : html`<span class="sign-of" title=${nameEscape(found)}>${found}</span>`;
+  });
+
+/** Return a pattern for the escapes in a name, and for the bytes that a search has found in it. */
+function buildSearchPattern(search) {
+  const literal = toEscaped(search, { isValue: true }).replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
+  return new RegExp(`${ESCAPE.source}|${literal}`, "gi");
+}
 
 /** Return the parts of a text that is only read. A label replaces each hidden character. */
 export const labelHidden = (text) =>

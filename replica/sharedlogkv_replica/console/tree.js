@@ -69,11 +69,11 @@ export function Tree({ query, selected, onDelete }) {
     action();
   };
 
-  const tree = { open, toggle, selected, activeId, setActiveId, onDelete };
+  const tree = { open, toggle, selected, activeId, setActiveId, onDelete, search: query.contains };
   return html`
     <div
       id="tree" ref=${element} role="tree" aria-label="Keys" tabindex="0" aria-activedescendant=${activeId}
-      onKeyDown=${onKeyDown} onFocus=${onFocus}
+      class=${query.contains || query.prefix ? "results" : ""} onKeyDown=${onKeyDown} onFocus=${onFocus}
     >
       <${Level} key=${JSON.stringify(query)} ...${query} depth=${1} tree=${tree} />
     </div>
@@ -195,7 +195,7 @@ function Key({ item, name, ...row }) {
     <${Row} ...${row} kind="leaf" aria-selected=${row.tree.selected === item.key} onOpen=${select}>
       <${Icon} name="key" />
       <span class="name" title=${toEscaped(name)}>
-        ${name ? html`<${Name} bytes=${name} />` : html`<em>the folder's own key</em>`}
+        ${name ? html`<${Name} bytes=${name} search=${row.tree.search} />` : html`<em>the folder's own key</em>`}
       </span>
       <span class="size">${formatBytes(item.sizeBytes)}</span>
     <//>
