@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 import pytest_asyncio
@@ -452,3 +453,17 @@ async def test_job_control_stops_continues_and_interrupts_slkv_with_its_command(
         await eventually(lambda: not any("(stopped)" in state.read_text() for state in states), timeout_seconds=60)
         os.killpg(slkv.pid, signal.SIGINT)
         assert await slkv.wait() == -signal.SIGINT
+
+
+@pytest.mark.parametrize("options", [(), ("--dir", "d", "--on-change", "HUP")])
+async def test_sigterm_does_not_wait_for_the_splay(replica, store, output, monkeypatch, options):
+    delays = []
+    monkeypatch.setattr("sharedlogkv.cli.run.bursts.random", Mock(uniform=lambda _, most: delays.append(most) or most))
+    async with running(url_of(replica), "echo start; exec sleep 100", "--splay", "1h", *options) as task:
+        await output.expect("start")
+        await store.put("app/a", "2")
+        await eventually(lambda: delays == [3600], timeout_seconds=60)
+        os.kill(os.getpid(), signal.SIGTERM)
+        with pytest.raises(CommandExited, match="143"):
+            await asyncio.wait_for(task, 60)
+    assert (output.file.read_text(), output.read_notes()) == ("start\n", "")

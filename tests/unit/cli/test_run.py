@@ -83,6 +83,7 @@ def test_a_prefix_counts_where_it_is_named_last(capsys):
     [
         ("run --prefix a --on-change none", "--pause 1"),
         ("run --prefix a --on-change none", "--max-pause 1"),
+        ("run --prefix a --on-change none", "--splay 1"),
         ("run --prefix a --token-file t", "--pass-credentials"),
         ("run --prefix a", "--output json"),
         ("lock a", "--output json"),
@@ -150,6 +151,19 @@ def test_a_burst_ends_after_a_pause_or_at_its_limit(changes, ends):
         return [*seen, loop.time()]
 
     assert virtual_time.run(list_ends()) == [*ends, ends[-1] + 100]
+
+
+@pytest.mark.parametrize(("changes", "earliest"), [([5], 7), ([5, 6, 7], 9), (range(1, 100), 11)])
+def test_the_splay_spreads_the_copies_also_while_changes_go_on(changes, earliest):
+    async def find_end():
+        loop, bursts = asyncio.get_running_loop(), Bursts(2, 10, 30)
+        for moment in changes:
+            loop.call_at(moment, bursts.add)
+        await bursts.wait()
+        return loop.time()
+
+    ends = [virtual_time.run(find_end()) for _ in range(100)]
+    assert earliest <= min(ends) < earliest + 10 < earliest + 20 < max(ends) <= earliest + 30.01
 
 
 @pytest.mark.parametrize(

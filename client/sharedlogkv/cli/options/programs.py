@@ -78,6 +78,7 @@ class RunArguments(Arguments):
     on_change: Literal["restart", "none"] | signal.Signals
     pause_seconds: float
     max_pause_seconds: float
+    splay_seconds: float
     grace_seconds: float
     has_grace: bool
     allowed: Sequence[str]
@@ -105,6 +106,8 @@ def _add_run(command: Parser) -> None:
     add("--pause", dest="pause_seconds", **duration, help=summary)
     summary = f"act after this time even if the changes go on (default: {MAX_PAUSE_FACTOR} times --pause)"
     add("--max-pause", dest="max_pause_seconds", **duration, help=summary)
+    summary = "act later by a random time of up to this, so that the copies of a service do not restart together"
+    add("--splay", dest="splay_seconds", **duration, default=0.0, help=summary)
     summary = f"time to end after SIGTERM in a restart (default: {GRACE_SECONDS}s), and for children that a stop leaves"
     add("--grace", dest="grace_seconds", **duration, help=summary)
     summary = (
@@ -140,7 +143,11 @@ def _finish_run(arguments: argparse.Namespace, words: Sequence[str]) -> None:
         raise UsageError("a signal needs --dir, because the variables of a running process can't change")
     if arguments.folder is not None and (arguments.allowed or arguments.keep_case):
         raise UsageError("--allow and --keep-case are for variables, and with --dir the keys set none")
-    pauses = {"--pause": arguments.pause_seconds, "--max-pause": arguments.max_pause_seconds}
+    pauses = {
+        "--pause": arguments.pause_seconds,
+        "--max-pause": arguments.max_pause_seconds,
+        "--splay": arguments.splay_seconds or None,
+    }
     for option, seconds in pauses.items():
         if seconds is not None and arguments.on_change == "none" and arguments.folder is None:
             streams.warn_unused(option, "--on-change none without --dir follows no change")

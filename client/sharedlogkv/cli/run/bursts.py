@@ -1,14 +1,20 @@
 """Merges changes that follow each other closely."""
 
 import asyncio
+import random
 
 
 class Bursts:
-    """A burst ends after `pause_seconds` without a change, and at the latest `limit_seconds` after its start."""
+    """A burst ends after `pause_seconds` without a change, and at the latest `limit_seconds` after its start.
 
-    def __init__(self, pause_seconds: float, limit_seconds: float) -> None:
+    A random time of up to `splay_seconds` lengthens both. So copies that see the same changes act at different moments,
+    and each with the changes that have arrived until then.
+    """
+
+    def __init__(self, pause_seconds: float, limit_seconds: float, splay_seconds: float = 0) -> None:
         self._pause_seconds = pause_seconds
         self._limit_seconds = limit_seconds
+        self._splay_seconds = splay_seconds
         self._has_begun = asyncio.Event()
         self._changed_at = 0.0
 
@@ -28,8 +34,8 @@ class Bursts:
                 await self._has_begun.wait()
         except TimeoutError:
             return False
-        deadline = loop.time() + self._limit_seconds
-        while (seconds := min(deadline, self._changed_at + self._pause_seconds) - loop.time()) > 0:  # noqa: ASYNC110 -- a change moves the end
+        deadline, delay_seconds = loop.time() + self._limit_seconds, random.uniform(0, self._splay_seconds)
+        while (seconds := min(deadline, self._changed_at + self._pause_seconds) + delay_seconds - loop.time()) > 0:  # noqa: ASYNC110 -- a change moves the end
             await asyncio.sleep(seconds)
         self._has_begun.clear()
         return True

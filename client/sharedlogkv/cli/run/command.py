@@ -40,7 +40,7 @@ async def run_with_settings(store: Store, arguments: RunArguments) -> None:
         CommandExited: the command has ended with a status other than 0.
         Signalled: a signal has arrived while no command ran, or has ended the whole process group.
     """
-    bursts = Bursts(arguments.pause_seconds, arguments.max_pause_seconds)
+    bursts = Bursts(arguments.pause_seconds, arguments.max_pause_seconds, arguments.splay_seconds)
     async with contextlib.AsyncExitStack() as stack:
         witness = stack.enter_context(contextlib.closing(Watchdog(in_new_group=False)))
         relay = RunRelay(witness, arguments.grace_seconds)
