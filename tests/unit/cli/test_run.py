@@ -102,6 +102,51 @@ def test_a_variable_that_is_already_set_or_protected_needs_to_be_allowed(capsys)
     assert "'app/mode' is left out: MODE is already set; to set it, pass --allow MODE" in capsys.readouterr().err
 
 
+def build_links(service, host, *ports):
+    """Return the variables of kubelet's `envvars.FromServices`. A port has a name, a protocol and a number."""
+    links = {f"{service}_SERVICE_HOST": host}
+    for name, protocol, number in reversed(ports):
+        url = f"{protocol}://{f'[{host}]' if ':' in host else host}:{number}"
+        stem = f"{service}_PORT_{number}_{protocol.upper()}"
+        links |= {f"{service}_SERVICE_PORT": number, f"{service}_SERVICE_PORT_{name}": number, f"{service}_PORT": url}
+        links |= {stem: url, f"{stem}_PROTO": protocol, f"{stem}_PORT": number, f"{stem}_ADDR": host}
+    return links
+
+
+def list_left_out(inherited):
+    environ = build_environ({name.encode(): b"key" for name in inherited}, inherited)
+    return {name: value for name, value in environ.items() if value != "key"}
+
+
+@pytest.mark.parametrize("host", ["10.96.0.7", "fd00:10:96::a7"])
+@pytest.mark.parametrize("service", ["DB", "SHOP_DB_2", "DB_PORT", "KUBERNETES_DASHBOARD"])
+def test_a_key_beats_each_variable_of_a_service(service, host, capsys):
+    links = build_links(service, host, ("SQL", "tcp", "5432"), ("DNS_UDP", "udp", "53"), ("SIG", "sctp", "9"))
+    assert (list_left_out(links), capsys.readouterr().err) == ({}, "")
+    assert build_environ({b"a": b"1"}, links) == links | {"A": "1"}
+
+
+@pytest.mark.parametrize(
+    "own",
+    [
+        {"DB_PORT": "5432"},
+        {"DB_PORT": "tcp://10.0.0.1:5432"},
+        {"DB_SERVICE_HOST": "10.0.0.1", "DB_SERVICE_PORT": "6432"},
+        {"DB_SERVICE_PORT_ADMIN": "81", "DB_SERVICE_PORTAL": "5432", "DB_HOST": "10.96.0.7"},
+        {"CACHE_PORT": "tcp://10.0.0.1:6379"},
+        {"CACHE_SERVICE_HOST": "10.0.0.1", "CACHE_SERVICE_PORT": "6379"},
+    ],
+)
+def test_a_variable_of_the_user_beats_a_key_also_beside_a_service(own):
+    assert list_left_out(build_links("DB", "10.96.0.7", ("SQL", "tcp", "5432")) | own) == own
+
+
+@pytest.mark.parametrize("service", ["KUBERNETES", "SLKV"])
+def test_a_service_lifts_no_protection(service):
+    links = build_links(service, "10.96.0.1", ("HTTPS", "tcp", "443"))
+    assert list_left_out(links) == links
+
+
 @pytest.mark.parametrize("key", [b"", "pa\N{LATIN SMALL LETTER LONG S}s".encode(), b"a\0b", b"\xff", b"a\n"])
 def test_a_key_without_a_usable_name_is_left_out_and_told_once(key, capsys):
     variables = Variables({}, [])

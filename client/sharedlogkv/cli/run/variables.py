@@ -9,6 +9,7 @@
 | has a zero byte, or is too large for execve(2) | all keys are refused |
 
 A key of the first two kinds never reaches the command. To leave out one of the last two would take a setting away.
+A variable that kubelet has made for a Service does not count as set.
 """
 
 import fnmatch
@@ -20,6 +21,7 @@ from typing import Final
 from sharedlogkv.cli.errors import CommandFailed
 from sharedlogkv.cli.excerpts import format_visibly
 from sharedlogkv.cli.run.protected_names import explain_protection
+from sharedlogkv.cli.run.service_links import list_service_links
 from sharedlogkv.cli.run.settings import Layers, list_changed
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import format_size
@@ -64,6 +66,7 @@ class Variables:
         keeps_case: bool = False,
     ) -> None:
         self.environ = self._inherited = inherited
+        self._set_names = inherited.keys() - list_service_links(inherited)
         self._program = program
         self._allowed = allowed
         self._keeps_case = keeps_case
@@ -105,7 +108,7 @@ class Variables:
             return None
         if any(fnmatch.fnmatchcase(name.upper(), pattern.upper()) for pattern in self._allowed):
             return None
-        return explain_protection(name, value) or ("is already set" if name in self._inherited else None)
+        return explain_protection(name, value) or ("is already set" if name in self._set_names else None)
 
     def _check_value(self, name: str, key: str, value: bytes) -> None:
         if b"\0" in value:
