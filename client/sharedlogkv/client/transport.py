@@ -275,13 +275,17 @@ class Transport:
         headers = dict(request.headers)
         if self.token is not None:
             headers["SLKV-Token"] = self.token
+        if secret := self.read_bearer_token():
+            headers["Authorization"] = f"Bearer {secret}"
+        return headers
+
+    def read_bearer_token(self) -> str:
+        """Return the secret that a request would send now, or an empty text."""
         try:
             secret = self._bearer_token() if callable(self._bearer_token) else self._bearer_token
         except OSError as cause:  # a token file may be missing for a moment while it is replaced
             raise Unavailable(f"the bearer token can't be read: {cause}") from cause
-        if secret:
-            headers["Authorization"] = f"Bearer {to_utf8(secret.encode()).decode().strip()}"
-        return headers
+        return to_utf8(secret.encode()).decode().strip() if secret else ""
 
 
 class _PinnedTransport(Transport):

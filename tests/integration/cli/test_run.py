@@ -199,6 +199,26 @@ async def test_the_command_gets_the_token_only_on_request(replica, store, output
         await output.expect(seen)
 
 
+@pytest.mark.parametrize(
+    ("variable", "options", "warned"),
+    [
+        (token_of("admin"), (), ["COPY", "HEADER"]),
+        (token_of("admin"), ("--pass-credentials",), []),
+        ("", ("--token-file", "token", "--dir", "d"), ["COPY", "HEADER"]),
+        ("own", ("--token-file", "token"), ["COPY", "HEADER", "SHORT"]),
+    ],
+    ids=["variable", "on request", "file", "both"],  # PYTEST_CURRENT_TEST would be another copy.
+)
+async def test_a_copy_of_the_token_is_passed_on_with_a_warning(replica, store, output, variable, options, warned):
+    token = token_of("admin")
+    (output.folder / "token").write_text(f"{token}\n")
+    variables = f"SLKV_TOKEN={variable}", f"COPY={token}", f"HEADER=Bearer {token}", "SHORT=own", "OTHER=unknown"
+    words = "env", *variables, "slkv", "run", "--prefix", "app/", *options, "--", "printenv", "COPY"
+    async with started(url_of(replica), *words, stderr=subprocess.PIPE) as slkv, asyncio.timeout(60):
+        printed, notes = map(bytes.decode, await slkv.communicate())
+    assert (printed, re.findall(r"token in (\w+)", notes), token in notes) == (f"{token}\n", warned, False)
+
+
 async def test_the_command_outlasts_an_outage_and_a_lost_history(output, monkeypatch):
     monkeypatch.setattr("sharedlogkv.cli.run.command.CHECK_SECONDS", 0.01)
     async with leading(history_bytes=100_000) as replica, Store(url_of(replica)) as store, proxied(replica) as way:

@@ -47,11 +47,11 @@ async def run_with_settings(store: Store, arguments: RunArguments) -> None:
         stack.enter_context(relay.handle_signals())
         if isinstance(arguments.on_change, signal.Signals):
             relay.inheritance.ignored.discard(arguments.on_change)  # A shell can't trap a signal that nohup ignores.
+        target = _build_target(arguments, store.transport.read_bearer_token())
         following = await stack.enter_async_context(contextlib.AsyncExitStack())
         mirrors = {prefix: store.mirror(prefix, on_change=lambda _: bursts.add()) for prefix in arguments.prefixes}
         for mirror in mirrors.values():
             await following.enter_async_context(mirror)
-        target = _build_target(arguments)
         if isinstance(target, Folder):
             stack.callback(target.close)
         settings = Settings(store, mirrors, target, allows_empty=arguments.allow_empty)
@@ -68,8 +68,8 @@ def _follows_changes(arguments: RunArguments) -> bool:
     return arguments.on_change != "none" or arguments.folder is not None
 
 
-def _build_target(arguments: RunArguments) -> Folder | Variables:
-    inherited = read_environ() if arguments.pass_credentials else remove_credentials(read_environ())
+def _build_target(arguments: RunArguments, token: str) -> Folder | Variables:
+    inherited = read_environ() if arguments.pass_credentials else remove_credentials(read_environ(), token)
     if arguments.folder is not None:
         return Folder(arguments.folder, inherited)
     return Variables(inherited, arguments.program, allowed=arguments.allowed, keeps_case=arguments.keep_case)

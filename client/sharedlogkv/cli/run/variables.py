@@ -29,6 +29,9 @@ from sharedlogkv.cli.variable_forms import to_variable_name, to_variable_value
 
 _CREDENTIALS: Final = ("SLKV_TOKEN", "SLKV_TOKEN_FILE", "SLKV_CERT_FILE", "SLKV_KEY_FILE")
 
+_UNIQUE_LENGTH: Final = 8
+"""A shorter token may be part of another value by chance."""
+
 _VARIABLE_LIMIT_BYTES: Final = 128 << 10
 """Linux's MAX_ARG_STRLEN with the smallest pages. It includes the name, `=` and a zero byte."""
 
@@ -42,9 +45,17 @@ _POINTER_BYTES: Final = 8
 _USE_FILES: Final = "--dir gives keys as files"
 
 
-def remove_credentials(environ: Mapping[str, str]) -> dict[str, str]:
-    """Return the environment without the credentials for the store. Programs often log their environment."""
-    return {name: value for name, value in environ.items() if name not in _CREDENTIALS}
+def remove_credentials(environ: Mapping[str, str], token: str = "") -> dict[str, str]:
+    """Return the environment without the credentials for the store. Programs often log their environment.
+
+    Another variable that contains `token` or SLKV_TOKEN gets a warning. It stays, because the command may need it.
+    """
+    tokens = {token, environ.get("SLKV_TOKEN", "").strip()} - {""}
+    rest = {name: value for name, value in environ.items() if name not in _CREDENTIALS}
+    for name, value in rest.items():
+        if any(each in value if len(each) >= _UNIQUE_LENGTH else each == value.strip() for each in tokens):
+            streams.note(f"warning: the command gets the store's token in {name}; unset it, or pass --pass-credentials")
+    return rest
 
 
 class Variables:
