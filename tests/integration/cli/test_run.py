@@ -21,11 +21,13 @@ from sharedlogkv.cli.run.command import run_with_settings
 from sharedlogkv.cli.run.settings import Settings
 from sharedlogkv.cli.run.variables import Variables
 from sharedlogkv.client import Delete, Put, Store, Unavailable
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.integration.client.client_stores import leading, proxied, refusing_url, url_of
 from tests.support.eventually import eventually
 from tests.support.replica.access import build_policy, build_user, token_of
 from tests.support.replica.cli import build_environ, list_examples, run_in_one_shell
 from tests.support.replica.everyday import read_recipe
+from tests.support.replica.http import serving
 from tests.support.tcp_proxy import tcp_proxy
 
 pytestmark = pytest.mark.asyncio
@@ -487,3 +489,30 @@ async def test_sigterm_does_not_wait_for_the_splay(replica, store, output, monke
         with pytest.raises(CommandExited, match="143"):
             await asyncio.wait_for(task, 60)
     assert (output.file.read_text(), output.read_notes()) == ("start\n", "")
+
+
+@contextlib.asynccontextmanager
+async def lagging_and_current(write_mode):
+    """Yield the URLs of two replicas of one log. The first has `app/a=old`, and gets no further records."""
+    settings = {"write_mode": write_mode}
+    async with serving(**settings) as lagging, serving(broker=lagging.broker, **settings) as current:
+        await lagging.put("app/a", b"old")
+        with lagging.replica.log.stalled_reader():
+            await current.put("app/a", b"new")
+            yield url_of(lagging), url_of(current)
+
+
+@pytest.mark.parametrize("write_mode", [WriteMode.LEADERLESS, WriteMode.READ_ONLY])
+async def test_the_command_starts_with_the_keys_of_a_current_replica(output, monkeypatch, write_mode):
+    monkeypatch.setattr("sharedlogkv.client.transport.READ_HEDGE_FRACTION", 0.001)
+    async with lagging_and_current(write_mode) as urls, running(",".join(urls), SERVER, "--timeout", "100"):
+        await output.expect("start new")
+    assert "warning" not in output.read_notes()
+
+
+async def test_without_a_current_replica_the_command_starts_with_the_age_of_its_keys(output):
+    async with lagging_and_current(WriteMode.LEADERLESS) as (url, _), Store(url) as store:
+        words = ["run", "--prefix", "app/", "--timeout", "0.1", "--", "sh", "-c", "echo $A > output"]
+        await run_with_settings(store, parse_arguments(words, {}, is_plugin=False))
+    await output.expect("old")
+    assert re.search(r"warning: starting with settings that are up to \d+s old", output.read_notes())

@@ -25,7 +25,8 @@ _LOCK_RULES: Final = (
     "reach its whole process group, and its exit status is that of slkv."
 )
 _RUN_RULES: Final = (
-    "The command does not start without its settings. Then it keeps the last usable ones while the store is away, a "
+    "The command does not start without its settings. If no replica confirms within half of --timeout that they are "
+    "current, a warning tells their age. Then it keeps the last usable ones while the store is away, a "
     "value can't be passed on, or the prefix has no keys. Signals reach it, and its exit status is that of slkv."
 )
 

@@ -6,6 +6,7 @@ last settings that were usable. `slkv` ends when the command does, and leaves re
 
 import asyncio
 import contextlib
+import functools
 import logging
 import math
 import signal
@@ -24,6 +25,7 @@ from sharedlogkv.cli.run.watchdog import Watchdog
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import format_count, shorten
 from sharedlogkv.client import Store, StoreError
+from sharedlogkv.client.consistency import read_latest
 
 CHECK_SECONDS: Final = 5.0
 """Interval of the checks that no key triggers. A disk may have room again, or the store may be away."""
@@ -50,8 +52,13 @@ async def run_with_settings(store: Store, arguments: RunArguments) -> None:
         target = _build_target(arguments, store.transport.read_bearer_token())
         following = await stack.enter_async_context(contextlib.AsyncExitStack())
         mirrors = {prefix: store.mirror(prefix, on_change=lambda _: bursts.add()) for prefix in arguments.prefixes}
+        doubt = await _catch_up(store, arguments.prefixes[0], arguments.timeout_seconds)
         for mirror in mirrors.values():
             await following.enter_async_context(mirror)
+        if doubt:
+            age_seconds = max(mirror.staleness_seconds for mirror in mirrors.values())
+            age = "of unknown age" if age_seconds == math.inf else f"up to {math.ceil(age_seconds):,}s old"
+            streams.note(f"warning: starting with settings that are {age}, because no replica confirms them: {doubt}")
         if isinstance(target, Folder):
             stack.callback(target.close)
         settings = Settings(store, mirrors, target, allows_empty=arguments.allow_empty)
@@ -62,6 +69,25 @@ async def run_with_settings(store: Store, arguments: RunArguments) -> None:
             status = await _Supervisor(settings, bursts, relay, arguments).run()
         if status:
             raise CommandExited(status)
+
+
+async def _catch_up(store: Store, prefix: bytes, timeout_seconds: float) -> str:
+    """Make the client's later reads include all acknowledged writes. If that is not possible in time, return why.
+
+    Once a replica has answered at all, this takes at most half of the remaining time. The rest is for the mirrors.
+    """
+    loop, read = asyncio.get_running_loop(), functools.partial(store.list, prefix, limit=1)
+    deadline = loop.time() + timeout_seconds
+    await read()
+    try:
+        async with asyncio.timeout((deadline - loop.time()) / 2):
+            # A read-only store has no linearizable reads, but it can catch up with the end of its log.
+            await read_latest(
+                lambda level: read(consistency=level) if level else read(consistency="bounded", max_lag_seconds=0)
+            )
+    except (StoreError, TimeoutError) as error:
+        return str(error) or "Kafka or the leader may be unreachable"
+    return ""
 
 
 def _follows_changes(arguments: RunArguments) -> bool:
