@@ -18,7 +18,9 @@ from sharedlogkv.cli.arguments import parse_arguments
 from sharedlogkv.cli.connection import parse_connection
 from sharedlogkv.cli.errors import CommandExited, CommandFailed, ExitStatus
 from sharedlogkv.cli.run.command import run_with_settings
+from sharedlogkv.cli.run.process_group import ProcessGroup
 from sharedlogkv.cli.run.settings import Settings
+from sharedlogkv.cli.run.signal_relay import DELAY_SECONDS
 from sharedlogkv.cli.run.variables import Variables
 from sharedlogkv.client import Delete, Put, Store, Unavailable
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
@@ -409,6 +411,77 @@ async def test_a_stop_kills_no_server_behind_a_shell(replica, store, output, mon
         with pytest.raises(CommandExited, match="143"):
             await task
         await output.expect("start 1", "stopping", "finished")
+
+
+TRAPPING_SCRIPT = "trap 'echo trap' TERM INT QUIT; $PYTHON -S server.py"
+"""The shell runs its trap only when the server has ended."""
+
+STOPPING_SERVER = """import os, signal, subprocess
+signals = signal.SIGTERM, signal.SIGINT, signal.SIGQUIT
+worker = subprocess.Popen(["sh", "-c", "read line; echo finished"], stdin=subprocess.PIPE)
+signal.pthread_sigmask(signal.SIG_BLOCK, signals)
+print("start", os.environ["A"], flush=True)
+print(signal.Signals(signal.sigwait(signals)).name, flush=True)
+worker.communicate()
+"""
+
+
+@pytest.fixture
+def start_script(output, monkeypatch):
+    monkeypatch.setenv("PYTHON", sys.executable)
+    monkeypatch.setattr("sharedlogkv.cli.run.signal_relay.SCRIPT_SECONDS", 0)
+    (output.folder / "server.py").write_text(STOPPING_SERVER)
+    (output.folder / "start").write_text(TRAPPING_SCRIPT)
+
+
+@pytest.mark.usefixtures("start_script")
+@pytest.mark.parametrize(
+    ("script", "name"),
+    [
+        ("exec env --default-signal bash start", "SIGTERM"),
+        ("exec env --default-signal sh start", "SIGINT"),
+        ("exec env --default-signal sh start", "SIGQUIT"),
+        ("exec env --ignore-signal=INT sh start", "SIGTERM"),
+        ("sh start; :", "SIGTERM"),
+    ],
+)
+async def test_a_stop_reaches_the_server_of_a_script_with_a_trap_but_no_worker(replica, store, output, script, name):
+    async with running(url_of(replica), script):
+        await output.expect("start 1")
+        os.kill(os.getpid(), signal.Signals[name])
+        await output.expect("start 1", name, "finished", "trap")
+
+
+@pytest.mark.usefixtures("start_script")
+async def test_a_restart_gives_the_server_of_a_script_with_a_trap_its_own_grace_time(
+    replica, store, output, monkeypatch
+):
+    wait_for_all, elapsed = ProcessGroup.wait_for_all, iter([0])  # The first grace time is over at once.
+    monkeypatch.setattr(
+        ProcessGroup, "wait_for_all", lambda group, seconds, **rest: wait_for_all(group, next(elapsed, seconds), **rest)
+    )
+    async with running(url_of(replica), "exec sh start", "--grace", "100"):
+        await output.expect("start 1")
+        await store.put("app/a", "2")
+        await output.expect("start 1", "SIGTERM", "finished", "trap", "start 2")
+    assert "ending all its processes" not in output.read_notes()
+
+
+@pytest.mark.parametrize("has_grace", [False, True])
+async def test_a_stop_reaches_workers_only_after_a_grace_time_of_the_user(
+    replica, store, output, monkeypatch, has_grace
+):
+    monkeypatch.setattr("sharedlogkv.cli.run.signal_relay.SCRIPT_SECONDS", 0)
+    (output.folder / "server").write_text(WARM_SERVER)
+    options = ("--grace", "0") if has_grace else ()
+    async with running(url_of(replica), "exec env --default-signal sh server", *options) as task:
+        await output.expect("start 1")
+        os.kill(os.getpid(), signal.SIGTERM)
+        await output.expect("start 1", "stopping")
+        if not has_grace:  # This timer is later than that of the relay, on the same loop.
+            asyncio.get_running_loop().call_later(3 * DELAY_SECONDS, (output.folder / "done1").touch)
+        await asyncio.wait_for(task, 60)
+    assert ("finished" in output.file.read_text()) != has_grace
 
 
 async def test_a_command_that_outlives_sigquit_still_gets_changes(replica, store, output):

@@ -109,7 +109,10 @@ def _add_run(command: Parser) -> None:
     add("--max-pause", dest="max_pause_seconds", **duration, help=summary)
     summary = "act later by a random time of up to this, so that the copies of a service do not restart together"
     add("--splay", dest="splay_seconds", **duration, default=0.0, help=summary)
-    summary = f"time to end after SIGTERM in a restart (default: {GRACE_SECONDS}s), and for children that a stop leaves"
+    summary = (
+        "time to end after SIGTERM; then the command's children get it too, and a restart kills them all (default: "
+        f"{GRACE_SECONDS}s for a restart; a stop has no limit, but soon signals the program that a script waits for)"
+    )
     add("--grace", dest="grace_seconds", **duration, help=summary)
     summary = (
         "let keys set these variables, as in PORT,'JAVA_*'. Otherwise a key sets no variable that is already set, "

@@ -45,7 +45,7 @@ async def run_with_settings(store: Store, arguments: RunArguments) -> None:
     bursts = Bursts(arguments.pause_seconds, arguments.max_pause_seconds, arguments.splay_seconds)
     async with contextlib.AsyncExitStack() as stack:
         witness = stack.enter_context(contextlib.closing(Watchdog(in_new_group=False)))
-        relay = RunRelay(witness, arguments.grace_seconds)
+        relay = RunRelay(witness, arguments.grace_seconds, has_grace=arguments.has_grace)
         stack.enter_context(relay.handle_signals())
         if isinstance(arguments.on_change, signal.Signals):
             relay.inheritance.ignored.discard(arguments.on_change)  # A shell can't trap a signal that nohup ignores.
@@ -117,7 +117,7 @@ class _Supervisor:
                 if needs_restart := await self._needs_restart(command):
                     await command.end_from_top(self._arguments.grace_seconds)
                 if not needs_restart or self._relay.is_stopping:
-                    return await self._relay.wait(command, waits_for_servers=not self._arguments.has_grace)
+                    return await self._relay.wait(command)
 
     async def _needs_restart(self, command: ProcessGroup) -> bool:
         """Return True when the command must start again, and False when it has ended for good."""

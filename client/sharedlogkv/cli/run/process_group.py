@@ -2,13 +2,16 @@
 
 A server stops its own workers, which would die of a signal in the middle of a task. A shell dies at once, and tells no
 child. So `run` signals the *topmost* processes: the command, and after its end each process whose parent has ended.
+
+A shell with a `trap` does not die, and runs the trap only when its *foreground* program has ended. So that program
+gets the signal too, after some time.
 """
 
 import asyncio
 import contextlib
 import os
 import signal
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -21,9 +24,12 @@ _KILL_SECONDS: Final = 1.0
 
 _POLL_SECONDS: Final = 0.05
 
+_SHELLS: Final = ("sh", "ash", "bash", "busybox", "dash", "ksh", "ksh93", "mksh", "zsh")
+
 
 class _Member(NamedTuple):
     parent: int = 0
+    ignored_mask: int = 0
     handled_mask: int = 0
 
 
@@ -51,6 +57,11 @@ class ProcessGroup:
         self._watchdog.guard(self._process.pid)
         self._groups = self._watchdog.pid, self._process.pid
 
+    @property
+    def has_ended(self) -> bool:
+        """True once the command itself has ended."""
+        return self._ended.is_set()
+
     def close(self) -> None:
         """Kill all processes unless the command has ended normally, and take the terminal back."""
         if self._process.returncode is None or self._is_ending:
@@ -70,6 +81,20 @@ class ProcessGroup:
         self._told[number] = set()
         self._tell(self._list_topmost(), number)
 
+    def list_processes(self, *, only_foreground: bool) -> set[int]:
+        """Return the ids of all processes, or of the foreground programs of the topmost shells."""
+        members = self._list_members()
+        return {pid for pid in members if not only_foreground or _is_in_foreground(members[pid], members)}
+
+    def signal_remaining(self, pids: set[int], number: int) -> bool:
+        """Send a signal to those of `pids` that still run, and have not got or ignored it. Return True if any did."""
+        members, told = self._list_members(), self._told.get(number, set())
+        remaining = [pid for pid in pids & members.keys() - told if not _has(members[pid].ignored_mask, number)]
+        if remaining:
+            streams.note(f"the command has not ended; sending {signal.Signals(number).name} to its children")
+            self._tell(remaining, number)
+        return bool(remaining)
+
     def has_got(self, number: int) -> bool:
         """Return True if all processes have just got this signal. It is then not passed down to them again."""
         if has_seen := self._watchdog.has_seen(number):
@@ -78,7 +103,7 @@ class ProcessGroup:
 
     def handles(self, number: int) -> bool:
         """Return True if a process that the command has left has a handler for the signal."""
-        return any(member.handled_mask >> (number - 1) & 1 for member in self._list_topmost().values())
+        return any(_has(member.handled_mask, number) for member in self._list_topmost().values())
 
     async def wait(self) -> int:
         """Return the command's exit status as a shell reports it: 128 + N after the signal N."""
@@ -108,10 +133,17 @@ class ProcessGroup:
         await self._kill_after(grace_seconds)
 
     async def end_from_top(self, grace_seconds: float) -> None:
-        """Pass SIGTERM down. After the grace time all other processes get it too, and a moment later SIGKILL."""
-        if not await self.wait_for_all(grace_seconds, pass_down=signal.SIGTERM):
+        """Pass SIGTERM down. After the grace time all other processes get it too, and a moment later SIGKILL.
+
+        Foreground programs get it before the others, and have a grace time of their own.
+        """
+        foreground = self.list_processes(only_foreground=True)
+        while not await self.wait_for_all(grace_seconds, pass_down=signal.SIGTERM):
+            if self.signal_remaining(foreground, signal.SIGTERM):
+                continue
             streams.note(f"the command has not ended within {grace_seconds:g}s after SIGTERM; ending all its processes")
             self._tell(self._list_members(), signal.SIGTERM)
+            break
         await self._kill_after(min(grace_seconds, _KILL_SECONDS))
 
     async def _kill_after(self, seconds: float) -> None:
@@ -143,9 +175,9 @@ class ProcessGroup:
                 return
         self.signal_all(signal.SIGCONT)
 
-    def _tell(self, members: Mapping[int, _Member], number: int) -> None:
+    def _tell(self, pids: Iterable[int], number: int) -> None:
         """Send a signal to those processes that have not got it yet."""
-        untold = members.keys() - self._told.setdefault(number, set())
+        untold = set(pids) - self._told.setdefault(number, set())
         self._told[number] |= untold
         for pid in untold:
             _kill(pid, number)
@@ -170,7 +202,25 @@ def _read_members(groups: Sequence[int]) -> Iterator[tuple[int, _Member]]:
             if os.getpgid(int(path.name)) in groups:
                 fields = (path / "stat").read_bytes().rpartition(b")")[2].split()  # from field 3 of proc_pid_stat(5) on
                 if (fields[0], fields[17]) != (b"Z", b"1"):  # the state, and the number of threads
-                    yield int(path.name), _Member(parent=int(fields[1]), handled_mask=int(fields[31]))
+                    yield (
+                        int(path.name),
+                        _Member(int(fields[1]), ignored_mask=int(fields[30]), handled_mask=int(fields[31])),
+                    )
+
+
+def _is_in_foreground(member: _Member, members: Mapping[int, _Member]) -> bool:
+    """Return True if only shells are above the process, and none has started it with `&`, which ignores SIGINT."""
+    shell = members.get(member.parent)
+    if shell is None or _has(member.ignored_mask & ~shell.ignored_mask, signal.SIGINT):
+        return False
+    with contextlib.suppress(OSError):
+        if Path(f"/proc/{member.parent}/exe").readlink().name in _SHELLS:
+            return shell.parent not in members or _is_in_foreground(shell, members)
+    return False
+
+
+def _has(mask: int, number: int) -> bool:
+    return bool(mask >> (number - 1) & 1)
 
 
 def _kill(pid: int, number: int) -> bool:

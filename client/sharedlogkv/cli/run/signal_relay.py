@@ -18,6 +18,9 @@ from sharedlogkv.cli.terminal import streams
 DELAY_SECONDS: Final = 0.05
 """`run` passes a signal on after this time, in which a sender to all processes also reaches the watchdogs."""
 
+SCRIPT_SECONDS: Final = 5.0
+"""Without `--grace`, a script has this time to stop its foreground program. Docker kills all processes after 10 s."""
+
 _ENDING: Final = (signal.SIGINT, signal.SIGTERM)
 _UNHANDLED: Final = ("KILL", "STOP", "PIPE", "XFSZ", "SEGV", "BUS", "FPE", "ILL", "TRAP", "SYS")
 """These signals can't be caught, or report a fault of `slkv` itself."""
@@ -124,12 +127,17 @@ class RunRelay(SignalRelay):
     The system does not tell the receiver which case it is. So each of the two groups has a watchdog that reports its
     own signals. `witness` is the watchdog in the group of `slkv`. Repeats of a signal within `DELAY_SECONDS` count
     as one report, so only the command gets the repeats.
+
+    If a script does not end in time after a signal to end, its foreground program gets that signal. With `has_grace`,
+    which means that the user has set the time, all other processes follow. Otherwise a server has unlimited time to
+    stop its workers. Processes that began after the signal, as a trap's do, are left alone.
     """
 
     _may_suspend = True
 
-    def __init__(self, witness: Watchdog, grace_seconds: float) -> None:
+    def __init__(self, witness: Watchdog, grace_seconds: float, *, has_grace: bool) -> None:
         super().__init__()
+        self._has_grace = has_grace
         self._witness = witness
         self._grace_seconds = grace_seconds
         self._stop_signal: int = signal.SIGTERM
@@ -141,11 +149,11 @@ class RunRelay(SignalRelay):
         """True once the command was asked to end. SIGQUIT counts only for the grace time: Java just prints stacks."""
         return self._loop.time() < self._stopping_until
 
-    async def wait(self, command: ProcessGroup, *, waits_for_servers: bool) -> int:
+    async def wait(self, command: ProcessGroup) -> int:
         """Return the command's exit status. If a signal has ended the command, first end the processes that it left.
 
-        They get that signal, SIGTERM after the grace time, and SIGKILL after twice this time. `waits_for_servers` lifts
-        these limits if a shell has died of SIGINT or SIGTERM, and has left a process with a handler for that signal.
+        They get that signal, SIGTERM after the grace time, and SIGKILL after twice this time. Without `has_grace`,
+        there is no limit if a shell has died of SIGINT or SIGTERM, and has left a process that handles that signal.
 
         Raises:
             Signalled: SIGINT or SIGTERM for the whole group has ended the command. `slkv` must die of it too, or a
@@ -161,7 +169,7 @@ class RunRelay(SignalRelay):
         else:
             number = cause if cause > 0 and command.has_got(cause) else signal.SIGTERM
         await command.wait_for_all(self._grace_seconds, pass_down=number)
-        if waits_for_servers and cause in _ENDING and command.handles(cause):
+        if not self._has_grace and cause in _ENDING and command.handles(cause):
             streams.note("waiting for the command's children to end")
             while command.handles(cause):
                 await command.wait_for_all(1, pass_down=number)
@@ -175,7 +183,22 @@ class RunRelay(SignalRelay):
             is_final = number in _ENDING and number not in self.inheritance.ignored
             until = math.inf if is_final else self._loop.time() + self._grace_seconds
             self._stop_signal, self._stopping_until = number, max(until, self._stopping_until)
+            foreground = command.list_processes(only_foreground=True)
+            others = command.list_processes(only_foreground=False) if is_final and self._has_grace else set()
+            self._escalate_later(number, command, foreground, others)
         self._loop.call_later(DELAY_SECONDS, self._deliver, number, command)
+
+    def _escalate_later(self, number: int, command: ProcessGroup, foreground: set[int], others: set[int]) -> None:
+        def escalate() -> None:
+            if command is not self._command:
+                return
+            if command.signal_remaining(foreground, number):
+                self._escalate_later(number, command, set(), others)
+            elif not command.has_ended:  # Otherwise `wait` sees to the others.
+                command.signal_remaining(others, number)
+
+        seconds = self._grace_seconds if self._has_grace else SCRIPT_SECONDS
+        self._loop.call_later(seconds + 2 * DELAY_SECONDS, escalate)
 
     def _deliver(self, number: int, command: ProcessGroup) -> None:
         if command is not self._command:
