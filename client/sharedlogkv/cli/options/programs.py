@@ -129,7 +129,7 @@ def _parse_action(text: str) -> str | signal.Signals:
     if text.lower() in ("restart", "none"):
         return text.lower()
     number = signal.Signals.__members__.get("SIG" + text.upper().removeprefix("SIG"))
-    if number is None or number in (signal.SIGKILL, signal.SIGSTOP):
+    if number is None or number.name in ("SIGKILL", "SIGSTOP"):
         raise argparse.ArgumentTypeError(f"{text!r} must be restart, none, or a signal to handle, such as HUP or USR1")
     return number
 

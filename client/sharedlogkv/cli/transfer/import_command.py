@@ -13,6 +13,7 @@ from sharedlogkv.cli.plans.plan import Plan
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.progress_bar import count_progress
 from sharedlogkv.cli.terminal.text import escape_text, format_count
+from sharedlogkv.cli.transfer.former_layout import read_former_layout
 from sharedlogkv.cli.transfer.import_plan import ImportPlanner
 from sharedlogkv.cli.transfer.source import Source, open_source
 from sharedlogkv.client import Store
@@ -26,8 +27,9 @@ _STANDARD_INPUT: Final = ("-", "/dev/stdin")
 async def run_import(store: Store, arguments: ImportArguments) -> None:
     """Run `slkv import`."""
     allowance = await Allowance.ask(store)
+    layout = await read_former_layout(store, prefix := arguments.prefix or b"")
     with contextlib.ExitStack() as stack:
-        source = stack.enter_context(open_source(arguments, arguments.prefix or b"", store_name=allowance.store_name))
+        source = stack.enter_context(open_source(arguments, prefix, store_name=allowance.store_name, layout=layout))
         if arguments.prune and source.is_empty:
             content = "only placeholders such as .gitkeep" if source.count else "no keys"
             problem = f"nothing was written, because {source.name} has {content}, and --prune would delete all"
