@@ -46,7 +46,7 @@ from sharedlogkv.client.transactions import (
 )
 from sharedlogkv.client.transport import Transport
 from sharedlogkv.client.watch import Watch
-from sharedlogkv.inputs.addresses import complete_store_url, split_list
+from sharedlogkv.inputs.addresses import complete_store_url, split_urls
 from sharedlogkv.inputs.files import Content, create_client_context, load_key_pair, read_file
 from sharedlogkv.inputs.saved import parse_token
 from sharedlogkv.inputs.store_access import read_store_access
@@ -129,12 +129,11 @@ class Store:
         if not timeout_seconds > 0:
             raise ValueError(f"timeout_seconds is {timeout_seconds}; it must be greater than 0")
         tls = build_tls_context(ca, ca_file, cert_file, key_file)
-        text = urls if isinstance(urls, str) else ",".join(checks.sequence("urls", urls, (str,)))
         self._create_transport = functools.partial(
             Transport,
             [
                 complete_store_url(url, has_tls_files=tls is not None, has_token=bool(bearer_token))
-                for url in split_list(text)
+                for url in (split_urls(urls) if isinstance(urls, str) else checks.sequence("urls", urls, (str,)))
             ],
             bearer_token=bearer_token,
             tls=tls,

@@ -38,6 +38,11 @@ def split_list(text: str) -> list[str]:
     return text.replace(",", " ").split()
 
 
+def split_urls(text: str) -> list[str]:
+    """Return the items of a list of URLs. A comma or a space within the path of a single URL stays."""
+    return [text] if re.fullmatch(r"[^,]+//[^,/]+/[^,:\s][^:]*", text) else split_list(text)
+
+
 def parse_brokers(text: str) -> list[Broker]:
     """Return the brokers of a list such as `a:9092, b`. The default port is 9092."""
     brokers = [_parse_broker(item) for item in split_list(text)]

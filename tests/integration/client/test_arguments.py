@@ -72,7 +72,7 @@ def test_a_wrong_variable_fails_at_once(variables: dict, message: str, monkeypat
 
 @pytest.mark.asyncio
 async def test_a_text_may_have_several_urls_as_in_the_variable(echo_url: str) -> None:
-    for urls in (f"{echo_url},{echo_url}", f" {echo_url}/, {echo_url},\n", [f"{echo_url},{echo_url}", echo_url]):
+    for urls in (f"{echo_url},{echo_url}", f" {echo_url}/, {echo_url},\n", [echo_url, echo_url]):
         assert await read_credentials(Store(urls, bearer_token="one")) == b"Bearer one"
     for client in (Store, BlockingStore):
         with pytest.raises(ValueError, match="at least one URL"):
