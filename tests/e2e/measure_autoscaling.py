@@ -12,13 +12,13 @@ import itertools
 import json
 import math
 import statistics
-from contextlib import ExitStack
+from contextlib import ExitStack, nullcontext
 from dataclasses import asdict, dataclass
 
 import pytest
 
 from tests.e2e.scaling.chart import draw_chart
-from tests.e2e.scaling.load import CONNECTIONS, UNLIMITED, put_read_key, reading, writing
+from tests.e2e.scaling.load import CONNECTIONS, UNLIMITED, put_read_key, reading, running_etcd_applications, writing
 from tests.e2e.scaling.stores import changes_of, create_scaled, set_autoscaling
 from tests.e2e.scaling.timeline import Timeline, mean_by_replica
 from tests.e2e.scaling.watchers import checking_guarantees
@@ -86,6 +86,10 @@ def mean_reads(samples):
     return statistics.mean(sample.reads_per_second for sample in samples)
 
 
+def is_even(sample):
+    return max(load.reads_per_second for load in sample.loads) <= 1.3 * sample.reads_per_second / len(sample.loads)
+
+
 def seconds_until_lasting(samples, holds, *, since):
     """Return the seconds until a condition held for all further samples, or None if the last sample breaks it."""
     broken = [number for number, sample in enumerate(samples) if not holds(sample)]
@@ -136,9 +140,10 @@ def follow_to_count(timeline, count, *, what):
 
 
 @pytest.mark.parametrize("client", CPU)
-def test_the_reads_triple(make_store, client):
+def test_the_reads_triple(make_store, client, tmp_path):
     store = create_pair(make_store(client), client)
-    with Timeline(store) as timeline, checking_guarantees(store) as failures:
+    etcd_clients = running_etcd_applications(store, tmp_path) if client == "go" else nullcontext({})
+    with Timeline(store) as timeline, checking_guarantees(store) as failures, etcd_clients as applications:
         two = saturate_pair(store, client)
         capacity = mean_reads(two) / 2
         base_rate = BASE_READS * capacity
@@ -164,12 +169,17 @@ def test_the_reads_triple(make_store, client):
     served = (now.seconds - before.seconds for now in surge if now.reads_per_second > 0.95 * 3 * base_rate)
     rates = mean_by_replica(surge[-2:], "reads_per_second")
     imbalance = max(rates) / statistics.mean(rates)
+    even_seconds = seconds_until_lasting(
+        surge, lambda now: len(now.loads) == surge[-1].replicas and is_even(now), since=before.seconds
+    )
     figures = [
         Figure("replicas before the jump", before.desired, at_most=2),
         Figure("replicas after the jump", surge[-1].replicas, at_least=3),
         Figure("seconds until the lag is below its target and no read is refused", recovery_seconds, at_most=90),
         Figure("seconds until 95 % of the tripled reads are first served", next(served, None)),
         Figure("busiest replica's reads against the mean, 30 s after the last one is Ready", imbalance, at_most=1.3),
+        Figure("seconds until the busiest of all replicas stays within 1.3 of the mean", even_seconds, at_most=60),
+        *(Figure(f"events of {name}, without a gap or an error", each.events) for name, each in applications.items()),
         Figure("served reads, from 2 saturated replicas to 4", mean_reads(four) / mean_reads(two), at_least=1.7),
     ]
     for count, samples in ((2, two), (4, four)):

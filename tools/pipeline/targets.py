@@ -250,6 +250,8 @@ TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
         *builds.list_cluster_builds(options),
         builds.WRK,
         builds.ETCD_READER,
+        builds.ETCD_APPLICATION,
+        builds.ETCD_PROGRAMS[-1],
         *options.testbed("scaling", nodes=2).around(
             options.pytest("autoscaling", 2700, "tests/e2e/measure_autoscaling.py", "--capture=no")
         ),

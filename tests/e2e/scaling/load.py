@@ -20,10 +20,11 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from tests.etcd.clients.applications import Application, running_application
 from tests.support.cluster.kubectl import DATA_PORT, Pod
 from tests.support.cluster.store import Store
 from tests.support.go_program import build_go, cached
@@ -85,6 +86,18 @@ def change_listed_keys(store: Store, operation: str, **fields: str) -> None:
 def writing(store: Store, *, rate=UNLIMITED, connections=CONNECTIONS):
     """Return a context in which wrk writes one key through the Service."""
     return _running(store, "wrk", {"LOAD_KEY": "written", "LOAD_VALUE": "x" * 100}, rate, connections, None)
+
+
+@contextmanager
+def running_etcd_applications(store: Store, folder: Path) -> Iterator[dict[str, Application]]:
+    """Yield applications that watch, hold a lease and write through the Service. They are checked at the end."""
+    access = _read_access(store, None)
+    (folder / "ca.crt").write_text(access["SLKV_CA"])
+    access["ETCDCTL_CACERT"] = str(folder / "ca.crt")
+    with ExitStack() as stack:
+        yield {
+            name: stack.enter_context(running_application(name, folder, access)) for name in ("etcd3gw", "node", "go")
+        }
 
 
 @contextmanager

@@ -67,7 +67,8 @@ class Watchers(ClientThreads):
         with closing(http.client.HTTPConnection(*self._address)) as connection:
             plain = socket.create_connection(self._address, timeout=30)
             connection.sock = self._tls.wrap_socket(plain, server_hostname=self._credentials.server_name)
-            connection.request("GET", path, headers={"Authorization": f"Bearer {self._credentials.token}"})
+            headers = {"Authorization": f"Bearer {self._credentials.token}", "SLKV-Resumes": "true"}
+            connection.request("GET", path, headers=headers)
             with connection.getresponse() as response:
                 assert response.status == 200, response.read()
                 yield _read_lines(response)
