@@ -177,10 +177,10 @@ class BadSnapshot(ReplicaError):
 class HistoryGone(ReplicaError):
     """A watch or a read needs a revision below `oldest_revision`, at which this replica's history begins."""
 
-    def __init__(self, revision: int, oldest_revision: int) -> None:
+    def __init__(self, revision: int, oldest_revision: int, cause: str = "") -> None:
+        remedy = cause or "read the current state, and continue from its revision"
         super().__init__(
-            f"revision {revision} is older than this replica's history, which begins at {oldest_revision}; read the "
-            "current state, and continue from its revision"
+            f"revision {revision} is older than this replica's history, which begins at {oldest_revision}; {remedy}"
         )
         self.oldest_revision = oldest_revision
 

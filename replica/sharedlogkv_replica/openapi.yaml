@@ -91,6 +91,7 @@ paths:
         - $ref: "#/components/parameters/ifNoneMatch"
         - $ref: "#/components/parameters/wait"
         - $ref: "#/components/parameters/revision"
+        - $ref: "#/components/parameters/acceptDoubt"
         - $ref: "#/components/parameters/format"
         - $ref: "#/components/parameters/metadata"
       responses:
@@ -143,6 +144,7 @@ paths:
         - $ref: "#/components/parameters/ifNoneMatch"
         - $ref: "#/components/parameters/wait"
         - $ref: "#/components/parameters/revision"
+        - $ref: "#/components/parameters/acceptDoubt"
         - $ref: "#/components/parameters/format"
         - $ref: "#/components/parameters/metadata"
       responses:
@@ -251,6 +253,7 @@ paths:
         - $ref: "#/components/parameters/limit"
         - $ref: "#/components/parameters/cursor"
         - $ref: "#/components/parameters/revision"
+        - $ref: "#/components/parameters/acceptDoubt"
         - $ref: "#/components/parameters/consistency"
         - $ref: "#/components/parameters/maxLag"
         - $ref: "#/components/parameters/timeout"
@@ -700,6 +703,7 @@ paths:
           required: true
           description: A revision, or a moment with a time zone (RFC 3339).
           schema: {type: string}
+        - $ref: "#/components/parameters/acceptDoubt"
         - $ref: "#/components/parameters/prefix"
         - $ref: "#/components/parameters/start"
         - $ref: "#/components/parameters/end"
@@ -752,6 +756,7 @@ paths:
       summary: List all keys at one revision, with all that a restore needs.
       parameters:
         - $ref: "#/components/parameters/revision"
+        - $ref: "#/components/parameters/acceptDoubt"
         - $ref: "#/components/parameters/limit"
         - $ref: "#/components/parameters/cursor"
         - $ref: "#/components/parameters/consistency"
@@ -1158,6 +1163,11 @@ components:
       in: query
       description: Read the state at this revision. The replica waits for a revision that it has not reached.
       schema: {$ref: "#/components/schemas/Revision"}
+    acceptDoubt:
+      name: SLKV-Accept-Doubt
+      in: header
+      description: Serve a past state even if a known loss of records may falsify it. Otherwise it is `history-gone`.
+      schema: {const: "true"}
     wait:
       name: wait
       in: query
@@ -1246,8 +1256,8 @@ components:
   headers:
     Doubt:
       description: |
-        Why the state at a past `revision` may lack keys. Absent unless the log's beginning was given up. The status 404
-        for one key can have it too.
+        Why the state at a past `revision` may lack keys. Absent unless the log's beginning was given up, and the request
+        has `SLKV-Accept-Doubt`. The status 404 for one key can have it too.
       schema: {type: string}
     Filter:
       description: |

@@ -117,7 +117,7 @@ async def list_keys(store: Store, arguments: ListArguments) -> None:
 async def _read_snapshot(store: Store, arguments: ListArguments) -> Snapshot:
     """Return the keys that `get` or `ls` shows. A moment or a forgotten revision needs the log."""
     scope, at, chosen = arguments.scope, arguments.at, arguments.consistency
-    if not isinstance(at, datetime):
+    if at is None or not (isinstance(at, datetime) or arguments.accept_doubt):
         read = partial(store.list, scope.name, start=arguments.start, end=scope.end or arguments.end, revision=at)
         try:
             with advise_in_outage(chosen):
@@ -128,7 +128,8 @@ async def _read_snapshot(store: Store, arguments: ListArguments) -> Snapshot:
                 raise
     from sharedlogkv.cli.past.reading import open_past  # noqa: PLC0415 -- it would slow each start
 
-    with open_past(store, scope, accepts_doubt=True) as past:
+    opening = open_past(store, scope, chosen, accepts_doubt=True, accepts_loss=arguments.accept_doubt)
+    with advise_in_outage(chosen), opening as past:
         state, items = await past.read_state(at), list[Item]()
         async for key, document in state:
             if len(items) == arguments.limit or (arguments.end is not None and key >= arguments.end):

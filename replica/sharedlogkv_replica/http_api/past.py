@@ -51,7 +51,8 @@ class PastEndpoint:
         return self._pipeline.admit(request, parameters, respond, target.revision, reads_history=True)
 
     def _respond(self, request: Request, target: ScanTarget, parameters: Mapping[str, bytes]) -> Response:
-        read = self._service.past.open(request, target, listing.parse_range(parameters))
+        key_range = listing.parse_range(parameters)
+        read = self._service.past.open(request, target, key_range, accepts_doubt=read_options.accepts_doubt(request))
         return Response(
             200,
             NO_BUFFERING + JSON_LINES_TYPE + state_headers(self._service.state),

@@ -5,11 +5,13 @@ from typing import Final
 
 from sharedlogkv_replica.core.reads.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.records import Revision
+from sharedlogkv_replica.http_server.messages import Request
 from sharedlogkv_replica.http_server.problems import RequestRefused
 from sharedlogkv_replica.http_server.urls import parse_choice, parse_duration, parse_number
 from sharedlogkv_replica.service.read_waits import ReadOptions
 
 PARAMETERS: Final = frozenset({"consistency", "max_lag_ms", "timeout_ms"})
+ACCEPT_DOUBT_FIELD: Final = b"slkv-accept-doubt"
 _LEVELS: Final = tuple(level.value for level in ConsistencyLevel)
 _LIMIT_SECONDS: Final = 3600
 
@@ -18,6 +20,11 @@ def parse_revision(parameters: Mapping[str, bytes]) -> Revision | None:
     """Return the revision to read; None for the present one. Raises `RequestRefused` if it is not valid."""
     number = parse_number(parameters, "revision", minimum=0, maximum=10**18 - 1)
     return None if number is None else Revision(number)
+
+
+def accepts_doubt(request: Request) -> bool:
+    """Return whether the caller asks for a past state even if a known loss may falsify it."""
+    return request.headers.get(ACCEPT_DOUBT_FIELD, b"").lower() == b"true"
 
 
 def parse_read_options(parameters: Mapping[str, bytes], defaults: ReadOptions) -> ReadOptions:

@@ -4,7 +4,7 @@ import functools
 from collections.abc import Callable
 from typing import Final, final
 
-from sharedlogkv_replica.core.access.authorization import KeyRange
+from sharedlogkv_replica.core.access.authorization import KeyRange, key_end
 from sharedlogkv_replica.core.health.memory_budget import LARGE_BYTES
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.http_api import leases, listing, long_poll, read_options, values, watch, watch_options
@@ -16,6 +16,7 @@ from sharedlogkv_replica.http_server.messages import Answer, Deferred, PendingRe
 from sharedlogkv_replica.http_server.problems import refuse_fields
 from sharedlogkv_replica.http_server.urls import parse_query
 from sharedlogkv_replica.service.pages import KeyPageQuery, LeasePageQuery
+from sharedlogkv_replica.service.past import doubt_history
 from sharedlogkv_replica.service.reads import Lookup
 from sharedlogkv_replica.service.service import Service
 
@@ -105,11 +106,11 @@ class ReadEndpoints:
             return self._answer_value(request, key, formats, revision)
         response = self._render_lookup(request, lookup, formats)
         if lookup.found is None:  # a loss of the log's beginning falsifies no value that is left
-            response.headers += self._doubt_header(revision)
+            response.headers += self._doubt_header(request, revision)
         return response
 
-    def _doubt_header(self, revision: Revision | None) -> bytes:
-        doubt = "" if revision is None else self._past.doubt_history(revision)
+    def _doubt_header(self, request: Request, revision: Revision | None) -> bytes:
+        doubt = doubt_history(self._past.replica, revision, accepts_doubt=read_options.accepts_doubt(request))
         return b"SLKV-Doubt: %b\r\n" % doubt.encode() if doubt else b""
 
     def _render_lookup(self, request: Request, lookup: Lookup, formats: values.Formats) -> Response:
@@ -145,5 +146,6 @@ class ReadEndpoints:
         if isinstance(page, KeyPageQuery):
             return self._pipeline.defer(request, functools.partial(self._render_page, request, page, whole_range))
         headers = state_headers(self._state) + listing.filter_header(request.require_caller(), whole_range)
-        headers += self._doubt_header(query.revision)
+        if not page.items or query.end != key_end(query.start):  # as for a value
+            headers += self._doubt_header(request, query.revision)
         return Response(200, FRESHNESS + JSON_TYPE + headers, listing.render_page(page))

@@ -19,6 +19,7 @@ from sharedlogkv_replica.http_api import (
     leases,
     past,
     preconditions,
+    read_options,
     restore,
     self_description,
     transactions,
@@ -48,15 +49,8 @@ from sharedlogkv_replica.service.status import MONITOR
 
 _VALUE_LIMIT_FIELD: Final = b"slkv-value-limit"
 _FIELDS: Final = frozenset(
-    {
-        b"accept",
-        b"content-range",
-        b"if-unmodified-since",
-        b"last-event-id",
-        *preconditions.FIELDS,
-        *cors.FIELDS,
-    }
-    | {b"slkv-resumes", cors.SITE_FIELD, _VALUE_LIMIT_FIELD}
+    {b"accept", b"content-range", b"if-unmodified-since", b"last-event-id", *preconditions.FIELDS, *cors.FIELDS}
+    | {b"slkv-resumes", cors.SITE_FIELD, _VALUE_LIMIT_FIELD, read_options.ACCEPT_DOUBT_FIELD}
 )
 _READER_OR_MONITOR: Final = Permission(Action.READ, Scope.ANY_KEY, Action.MONITOR)
 

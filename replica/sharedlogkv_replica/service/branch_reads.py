@@ -18,6 +18,7 @@ from sharedlogkv_replica.core.writes.transactions import BranchResult
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.guard import Guard
+from sharedlogkv_replica.service.past import refuse_doubted_ranges
 from sharedlogkv_replica.service.reads import Reads
 from sharedlogkv_replica.service.state import StoreState
 from sharedlogkv_replica.service.tenants.hidden_past import HiddenPast
@@ -30,6 +31,7 @@ class BranchReads:
     """Checks a read-only branch, and creates its `BranchRead`. All these reads share the attributes."""
 
     def __init__(self, replica: Replica, state: StoreState, guard: Guard, hidden: HiddenPast, reads: Reads) -> None:
+        self.replica = replica
         self.store = replica.store
         self.past_views = replica.past_views
         self.state = state
@@ -123,6 +125,7 @@ class BranchRead:
     def _advance(self) -> BranchResult | None:
         if self._reader is None:
             self._shared.hidden.require_branch(self._call, self._branch)
+            refuse_doubted_ranges(self._shared.replica, self._branch)
             state = self._shared.state
             self._reader = BranchReader(
                 self._branch,

@@ -4,7 +4,7 @@ A read scans the whole log, and passes on the changes before its point. The clie
 the replica needs no memory for the state. A read of changes scans the whole log too, and has the same limits.
 
 A plausible state that the log can't prove comes with a *doubt*. It must have each present key that has not changed
-since its point. So an undo to it removes only values written after the point, as an undo to the true state does.
+since its point. If a known loss of records may falsify it, only a caller who accepts the doubt gets it.
 """
 
 import contextlib
@@ -22,6 +22,8 @@ from sharedlogkv_replica.core.past.past_scan import Change, PastScan, ScanRefusa
 from sharedlogkv_replica.core.records import START, Batch, Position, Revision
 from sharedlogkv_replica.core.tenants.shares import Pool
 from sharedlogkv_replica.core.times import format_time
+from sharedlogkv_replica.core.writes.branch_rules import list_parts
+from sharedlogkv_replica.core.writes.branches import Branch, Range
 from sharedlogkv_replica.errors import (
     AccessDenied,
     DenialReason,
@@ -52,13 +54,15 @@ STEP_BYTES: Final = 256 << 10
 _BEFORE_START: Final = (
     "it is before this replica's start, and the store may have had keys that the log's beginning lacks"
 )
+_HOW_TO_ACCEPT: Final = "to read it anyway, pass --accept-doubt, or send `SLKV-Accept-Doubt: true`"
 
 
 class Doubt(NamedTuple):
-    """The reason why a state is not proven, and `PastOutOfReach.oldest_time`."""
+    """The reason why a state is not proven, `PastOutOfReach.oldest_time`, and whether records are known to be lost."""
 
     cause: str
     oldest_time: str | None = None
+    is_loss: bool = True
 
 
 class Oldest(NamedTuple):
@@ -87,6 +91,27 @@ def require_true_history(replica: Replica, revision: Revision) -> None:
         raise HistoryGone(revision, max(replica.revision, replica.history.oldest_exact_revision))
 
 
+def doubt_history(replica: Replica, revision: int | None, *, accepts_doubt: bool = False) -> str:
+    """Return why the history in memory may lack keys that the store had at a revision; empty if it can't.
+
+    Raises:
+        HistoryGone: it may lack keys, and the caller does not accept that.
+    """
+    if revision is None or revision >= (oldest := find_oldest_served(replica).revision):
+        return ""
+    if not accepts_doubt:
+        raise HistoryGone(revision, oldest, f"{_BEFORE_START}; {_HOW_TO_ACCEPT}")
+    return _BEFORE_START
+
+
+def refuse_doubted_ranges(replica: Replica, branch: Branch) -> None:
+    """Apply `doubt_history` to the ranges of a branch. etcd's API has no way to accept a doubt."""
+    if replica.log_monitor.first_offset != START:
+        for part in list_parts(branch):
+            if isinstance(part, Range) and part.revision > 0:
+                doubt_history(replica, part.revision)
+
+
 def find_revision_in_history(replica: Replica, moment: Moment) -> Revision:
     """Return the revision at a moment, by the history in memory. Raises `PastOutOfReach` if that is too short."""
     revision = find_revision_at(replica.history, moment)
@@ -109,7 +134,7 @@ class PastReads:
         self.guard = guard
         self.hidden = hidden
 
-    def open(self, call: Call, target: ScanTarget, key_range: KeyRange) -> "PastRead":
+    def open(self, call: Call, target: ScanTarget, key_range: KeyRange, *, accepts_doubt: bool) -> "PastRead":
         """Return a read of a range at `target`. The map must have reached a revision in `target`.
 
         Raises:
@@ -118,11 +143,7 @@ class PastReads:
         """
         self.guard.require(call, Action.READ, key_range)
         self.require_room(call)
-        return PastRead(self, call, target, key_range)
-
-    def doubt_history(self, revision: Revision) -> str:
-        """Return why the history in memory may lack keys that the store had at a revision; empty if it can't."""
-        return _BEFORE_START if revision < find_oldest_served(self.replica).revision else ""
+        return PastRead(self, call, target, key_range, accepts_doubt=accepts_doubt)
 
     def open_changes(
         self,
@@ -189,8 +210,11 @@ class PastRead:
         doubt: None if the state is proven, once `read_steps` has ended.
     """
 
-    def __init__(self, reads: PastReads, call: Call, target: ScanTarget, key_range: KeyRange) -> None:
+    def __init__(
+        self, reads: PastReads, call: Call, target: ScanTarget, key_range: KeyRange, *, accepts_doubt: bool
+    ) -> None:
         self.doubt: Doubt | None = None
+        self._accepts_doubt = accepts_doubt
         self.end = reads.replica.position
         self._reads = reads
         self._call = call
@@ -262,18 +286,22 @@ class PastRead:
             return
         if not (scan.is_plausible(horizon_ms=horizon_ms) and await self._agrees_with_map()):
             # An early moment stays an error: with a mistyped date, the undo of release 0.2 would delete all keys.
-            raise PastOutOfReach(self._format_target(), *doubt, was_empty=scan.is_before_creation)
+            raise PastOutOfReach(
+                self._format_target(), doubt.cause, doubt.oldest_time, was_empty=scan.is_before_creation
+            )
+        if doubt.is_loss and not self._accepts_doubt:
+            raise PastOutOfReach(self._format_target(), f"{doubt.cause}; {_HOW_TO_ACCEPT}", doubt.oldest_time)
         self.doubt = doubt
 
     def _find_doubt(self, horizon_ms: int, *, is_end_young: bool) -> Doubt | None:
         scan, served, time_ms = self._scan, self._oldest_served, self._target.time_ms
         refusal = scan.find_refusal(horizon_ms=horizon_ms, is_end_young=is_end_young)
-        if refusal in (ScanRefusal.DAMAGED, ScanRefusal.AMBIGUOUS):
-            return Doubt(refusal.value)
-        oldest_time = format_time(max(served.time_ms, scan.find_oldest_ms(horizon_ms=horizon_ms)))
+        oldest_time = None
+        if refusal not in (ScanRefusal.DAMAGED, ScanRefusal.AMBIGUOUS):
+            oldest_time = format_time(max(served.time_ms, scan.find_oldest_ms(horizon_ms=horizon_ms)))
         if scan.revision < served.revision or (time_ms is not None and time_ms < served.time_ms):
             return Doubt(_BEFORE_START, oldest_time)
-        return None if refusal is None else Doubt(refusal.value, oldest_time)
+        return None if refusal is None else Doubt(refusal.value, oldest_time, is_loss=scan.loss is not None)
 
     async def _agrees_with_map(self) -> bool:
         """Return whether the state has each present key that has not changed since its point."""

@@ -32,6 +32,7 @@ from sharedlogkv_replica.replication.resources.load import WRITES
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.counters import ServiceCounters
 from sharedlogkv_replica.service.guard import Guard
+from sharedlogkv_replica.service.past import refuse_doubted_ranges
 from sharedlogkv_replica.service.permissions import is_admin
 from sharedlogkv_replica.service.request_ids import build_request_id
 from sharedlogkv_replica.service.result_sizes import estimate_result_bytes
@@ -116,6 +117,7 @@ class Writes:
         for operation in transaction.then:
             if isinstance(operation, Branch):
                 self._hidden.require_branch(call, operation)
+                refuse_doubted_ranges(self._replica, operation)
 
     def send(self, write: CheckedWrite) -> FutureLike:
         """Start a write, and return the future for `take_result`. Raises `NotReady` if the map was dropped."""

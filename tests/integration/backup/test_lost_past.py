@@ -1,10 +1,12 @@
 """A past state is true, doubted or refused, also if the log or the replica lacks records."""
 
+import itertools
 import json
 import time
 from contextlib import aclosing
 from dataclasses import replace
 from datetime import UTC, datetime
+from urllib.error import HTTPError
 
 import aiohttp
 import pytest
@@ -12,11 +14,15 @@ import pytest
 from sharedlogkv.cli.errors import ExitStatus
 from sharedlogkv_replica.core.control_records import LossReport, encode_control_record
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
+from sharedlogkv_replica.http_api import read_options
+from tests.integration.backup.test_undo import call_etcd
 from tests.support.eventually import eventually
-from tests.support.log.memory import MemoryBroker
+from tests.support.log.memory import Fault, MemoryBroker
 from tests.support.replica.contents import read_values, take_moment, with_store
-from tests.support.replica.http import LOOPBACK, serving
+from tests.support.replica.http import LOOPBACK, serving, serving_in_a_thread
 from tests.support.replica.times import strip_times
+
+ACCEPT = {"SLKV-Accept-Doubt": "true"}
 
 
 def put(url, key, value):
@@ -33,10 +39,10 @@ async def write(service, key, value=b"1"):
     return service.replica.revision
 
 
-async def scan_past(service, point):
+async def scan_past(service, point, headers=None):
     """Return the values at a point, and the last line of the answer."""
     url = f"http://{LOOPBACK}:{service.server.port}/v1/past"
-    async with aiohttp.request("GET", url, params={"at": point}) as answer:
+    async with aiohttp.request("GET", url, params={"at": point}, headers=headers) as answer:
         *steps, last = map(json.loads, (await answer.read()).splitlines())
     return {item["key"]: item["value"] for step in steps for item in step.get("items", ())}, last
 
@@ -71,7 +77,9 @@ def test_after_a_lost_beginning_no_command_takes_the_rest_of_the_log_for_the_pas
 
 
 @pytest.mark.parametrize("write_mode", [WriteMode.LEADER, WriteMode.LEADERLESS])
-def test_keys_that_a_lost_beginning_has_spared_have_a_past_with_a_warning(start_store, slkv, caplog, write_mode):
+def test_keys_that_a_lost_beginning_has_spared_have_a_past_only_on_request(
+    start_store, slkv, caplog, tmp_path, write_mode
+):
     url, service = start_store(history_bytes=1, write_mode=write_mode)
     put(url, "lost", "1")
     cut = service.broker.end
@@ -80,18 +88,65 @@ def test_keys_that_a_lost_beginning_has_spared_have_a_past_with_a_warning(start_
     put(url, "app/a", "2")
     put(url, "app/new", "2")
     service.broker.delete_before(cut)
-    for point in (moment, revision):
+    readers = {
+        ("get", "app/a", "--at"): "1",
+        ("ls", "app/", "--at"): "app/same",
+        ("diff", "--prefix=app/", "--from"): "+ app/new",
+        ("export", "-", "--prefix=app/", "--at"): "same",
+        ("undo", "--prefix=app/", "--dry-run", "--to"): "! app/new   left out: the past state lacks it",
+    }
+    for point, (words, expected) in itertools.product((moment, revision), readers.items()):
+        refused = slkv(url, *words, point)
+        assert (refused.status, "pass --accept-doubt" in refused.notes) == (ExitStatus.HISTORY_GONE, True), words
         caplog.clear()
-        assert slkv(url, "get", "app/a", "--at", point).output == "1"
-        assert "1 created, 1 changed, 0 deleted" in slkv(url, "diff", "--prefix=app/", "--from", point).notes
-        assert caplog.text.count("lack keys: the log has lost its records") == 2
-        assert slkv(url, "export", "-", "--prefix=app/", "--at", point).status == ExitStatus.HISTORY_GONE
+        assert expected in slkv(url, *words, point, "--accept-doubt").output
+        assert caplog.text.count("lack keys: the log has lost its records") == 1
+    (tmp_path / "lost").write_text("the last copy")
+    pruning = slkv(url, "export", tmp_path, "--prefix=app/", "--at", revision, "--accept-doubt", "--prune", "-y")
+    assert (pruning.status, [each.name for each in tmp_path.iterdir()]) == (ExitStatus.HISTORY_GONE, ["lost"])
     if write_mode is WriteMode.LEADER:
-        assert slkv(url, "undo", "--prefix=app/", "--to", revision, "--yes").status == ExitStatus.OK
-        assert read_values(url) == {"lost": b"1", "app/same": b"1", "app/a": b"1"}
+        assert slkv(url, "undo", "--prefix=app/", "--to", revision, "--yes", "--accept-doubt").status == ExitStatus.OK
+        assert read_values(url) == {"lost": b"1", "app/same": b"1", "app/a": b"1", "app/new": b"2"}
 
 
-def test_a_backup_that_may_lack_keys_keeps_the_file_that_it_replaces(start_store, slkv, tmp_path):
+def test_the_command_refuses_a_loss_that_a_replica_reports_without_being_asked(start_store, slkv, monkeypatch):
+    monkeypatch.setattr(read_options, "accepts_doubt", lambda _: True)  # as in 0.4.0
+    url, service = start_store(history_bytes=1)
+    put(url, "lost", "1")
+    cut, revision = service.broker.end, put(url, "app/a", "1")
+    put(url, "app/a", "2")
+    service.broker.delete_before(cut)
+    words = "undo", "--prefix=app/", "--to", revision, "--yes"
+    assert (slkv(url, *words).status, read_values(url)["app/a"]) == (ExitStatus.HISTORY_GONE, b"2")
+    assert (slkv(url, *words, "--accept-doubt").status, read_values(url)["app/a"]) == (0, b"1")
+
+
+def test_no_undo_deletes_a_lost_key_that_was_written_again(start_store, slkv):
+    with serving_in_a_thread(write_mode=WriteMode.LEADER, lease_seconds=1.0) as old:
+        url = f"http://{LOOPBACK}:{old.server.port}"
+        put(url, "pear", "1")
+        cut, revision = old.broker.end, put(url, "apple", "1")
+        put(url, "plum", "1")
+    old.broker.delete_before(cut)
+    old.broker.wake()  # its event belongs to the former loop
+    url, service = start_store(broker=old.broker, first_offset=cut, has_etcd_port=True, lease_seconds=1.0)
+    put(url, "pear", "1")
+    put(url, "apple", "mistake")
+    for words in (("--all", "--to", revision), ("--revision", f"{revision + 1}..{revision + 3}")):
+        assert slkv(url, "undo", *words, "--yes").status == ExitStatus.HISTORY_GONE
+    assert slkv(url, "get", "apple", "--at", revision).output == "1"  # a loss falsifies no value that is left
+    result = slkv(url, "undo", "--all", "--to", revision, "--yes", "--accept-doubt", "-o", "json")
+    assert result.json()["leftOut"] == [{"key": key, "reason": "unproven"} for key in ("pear", "plum")]
+    assert read_values(url) == {"apple": b"1", "pear": b"1", "plum": b"1"}
+    past = {"request_range": {"key": "cGVhcg==", "revision": revision}}
+    for steps in ([past], [past, {"request_put": {"key": "eA=="}}]):
+        with pytest.raises(HTTPError) as refusal:
+            call_etcd(service, "kv/txn", success=steps)
+        with refusal.value as answer:
+            assert b"compacted" in answer.read()
+
+
+def test_a_backup_that_may_lack_keys_replaces_no_file(start_store, slkv, tmp_path):
     (url, service), path = start_store(history_bytes=1), tmp_path / "backup"
     slkv(url, "del", "gone", "--if-version", put(url, "gone", "1"))
     cut, revision = service.broker.end, put(url, "a", "1")
@@ -99,8 +154,8 @@ def test_a_backup_that_may_lack_keys_keeps_the_file_that_it_replaces(start_store
     assert slkv(url, "backup", path).status == ExitStatus.OK
     replaced = path.read_bytes()
     service.broker.delete_before(cut)
-    assert slkv(url, "backup", path, "--at", revision, "-o", "json").json()["revision"] == revision
-    assert replaced in [each.read_bytes() for each in tmp_path.iterdir()]
+    assert slkv(url, "backup", path, "--at", revision).status == ExitStatus.HISTORY_GONE
+    assert path.read_bytes() == replaced
 
 
 def test_a_backup_has_the_keys_that_only_the_replica_still_has(start_store, slkv, tmp_path):
@@ -140,11 +195,13 @@ async def test_after_an_accepted_loss_the_past_begins_with_the_replica(write_mod
         for point in (revision, moment):
             assert "before this replica's start" in await read_past(new, point)
         for path in ("/v1/kv", "/v1/kv/pear"):
-            answer = await new.ask("GET", f"{path}?revision={revision}")
+            assert (await new.ask("GET", f"{path}?revision={revision}")).problem == "history-gone"
+            answer = await new.ask("GET", f"{path}?revision={revision}", slkv_accept_doubt="true")
             if write_mode is WriteMode.LEADER:
                 assert "replica's start" in answer.header("SLKV-Doubt")
             else:  # only a leader's log refills the history
                 assert answer.problem == "history-gone"
+        assert (await new.ask("GET", f"/v1/backup/keys?revision={revision}")).problem == "history-gone"
         assert (await new.ask("GET", f"/v1/kv/plum?revision={revision}")).header("SLKV-Doubt") is None
         take_moment()
         revision, moment = await write(new, "pear", b"2"), take_moment()
@@ -170,16 +227,17 @@ async def test_a_raised_retention_brings_back_no_compacted_moment_and_later_ones
 
 
 @pytest.mark.asyncio
-async def test_a_state_before_skipped_revisions_is_doubted_and_a_lost_revision_is_refused():
+async def test_a_state_before_skipped_revisions_is_served_on_request_and_a_lost_revision_is_refused():
     async with serving(write_mode=WriteMode.LEADER) as service:
         before = await write(service, "pear")
         lost = before + 5
         service.broker.append([encode_control_record(LossReport(lost))])
         await eventually(lambda: service.replica.position == service.broker.end)
         after = await write(service, "apple")  # the leader skips first
-        values, last = await scan_past(service, before)
+        assert "lost writes" in (await scan_past(service, before))[1]["error"]["detail"]
+        values, last = await scan_past(service, before, ACCEPT)
         assert (values, "lost writes" in last["doubt"]) == ({"pear": "1"}, True)
-        _, last = await scan_past(service, lost)
+        _, last = await scan_past(service, lost, ACCEPT)
         assert "lost writes" in last["error"]["detail"]
         assert await read_past(service, after) == {"pear": "1", "apple": "1"}
 
@@ -196,6 +254,19 @@ def test_a_moment_that_the_clock_has_passed_twice_gets_a_warning_and_no_export(s
     assert "out of order" in caplog.text
     statuses = [slkv(url, "export", "-", "--at", point).status for point in (moment, revision)]
     assert statuses == [ExitStatus.HISTORY_GONE, ExitStatus.OK]
+    put(url, "b", "new")
+    assert slkv(url, "undo", "--all", "--to", moment, "--yes").status == ExitStatus.OK
+    assert read_values(url) == {"a": b"first", "b": b"new"}
+
+
+@pytest.mark.parametrize("words", [("export", "-"), ("diff", "--from", 1), ("ls",), ("get", "a")])
+def test_each_reader_takes_the_consistency_that_works_without_the_log(start_store, slkv, words):
+    url, service = start_store(write_mode=WriteMode.LEADERLESS)
+    put(url, "first", "1")
+    put(url, "a", "blue")
+    read_values(url)
+    service.broker.fault = Fault.UNREACHABLE
+    assert "blue" in slkv(url, *words, "--consistency", "eventual").output
 
 
 @pytest.mark.asyncio

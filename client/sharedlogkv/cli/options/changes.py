@@ -7,10 +7,10 @@ from typing import Final
 from sharedlogkv.cli import argument_types as types
 from sharedlogkv.cli.options import scopes
 from sharedlogkv.cli.options.command import Command, Parser, UsageError
-from sharedlogkv.cli.options.keys import ReadArguments, add_consistency
+from sharedlogkv.cli.options.reads import ReadArguments, add_read_options
 from sharedlogkv.cli.options.scopes import POINT, POINT_FORMS
 from sharedlogkv.cli.points import Point
-from sharedlogkv.cli.records import Arguments, Handler
+from sharedlogkv.cli.records import Handler
 from sharedlogkv.cli.scope import Scope
 
 
@@ -18,12 +18,13 @@ def _add_changes(command: Parser) -> None:
     scopes.add_scope(command, summary="default: all keys")
     scopes.let_store_follow_prefix(command)
     command.add_argument("--from", dest="after", **POINT, help=f"only the changes after this point: {POINT_FORMS}")
-    add_consistency(command)
+    add_read_options(command, reads_states=False)
 
 
 class HistoryArguments(ReadArguments):
     """The arguments of `history`."""
 
+    scope: Scope
     after: Point | None
     until: Point | None
     user: str | None
@@ -47,6 +48,7 @@ def _finish_history(arguments: argparse.Namespace, _words: Sequence[str]) -> Non
 class WatchArguments(ReadArguments):
     """The arguments of `watch`."""
 
+    scope: Scope
     after: Point | None
     previous: bool
     count: int | None
@@ -58,7 +60,7 @@ def _add_watch(command: Parser) -> None:
     command.add_argument("--count", metavar="N", type=types.parse_positive, help="end after N revisions with changes")
 
 
-class DiffArguments(Arguments):
+class DiffArguments(ReadArguments):
     """The arguments of `diff`."""
 
     scope: Scope
@@ -70,6 +72,7 @@ def _add_diff(command: Parser) -> None:
     scopes.add_scope(command, summary="default: all keys")
     command.add_argument("--from", dest="first", **POINT, required=True, help=f"the earlier state: {POINT_FORMS}")
     command.add_argument("--to", dest="second", **POINT, help="the later state (default: the present)")
+    add_read_options(command)
 
 
 COMMANDS: Final = (

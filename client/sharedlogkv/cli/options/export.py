@@ -5,12 +5,13 @@ from typing import Final
 from sharedlogkv.cli import argument_types as types
 from sharedlogkv.cli.options import scopes
 from sharedlogkv.cli.options.command import Command, Parser
+from sharedlogkv.cli.options.reads import ReadArguments, add_read_options
 from sharedlogkv.cli.options.sources import EXPORT_FORMATS
 from sharedlogkv.cli.points import Point
-from sharedlogkv.cli.records import Arguments, Handler
+from sharedlogkv.cli.records import Handler
 
 
-class ExportArguments(Arguments):
+class ExportArguments(ReadArguments):
     """The arguments of `export`."""
 
     target: str
@@ -32,6 +33,7 @@ def _add_export(command: Parser) -> None:
     scopes.add_prefix(command, summary="the keys below it; `app` means `app/` (default: all keys)")
     add("--format", **types.one_of(*EXPORT_FORMATS), help="default: by the target's name, and json for `-`")
     add("--at", **scopes.POINT, help=f"export a past state: {scopes.POINT_FORMS}")
+    add_read_options(command)
     add("--prune", action="store_true", help="delete the folder's other files, except for .git and backups")
     add = command.add_mutually_exclusive_group().add_argument
     add("-y", "--yes", action="store_true", help="replace and delete files without asking")

@@ -3,32 +3,21 @@
 import argparse
 import os
 from collections.abc import Sequence
-from typing import Final, Literal
+from typing import Final
 
 from sharedlogkv.cli import argument_types as types
 from sharedlogkv.cli.options import scopes
 from sharedlogkv.cli.options.command import Command, Parser, UsageError
+from sharedlogkv.cli.options.reads import ReadArguments, add_read_options
 from sharedlogkv.cli.points import Point
 from sharedlogkv.cli.records import Arguments, Handler
 from sharedlogkv.cli.scope import Scope
 
 
-class ReadArguments(Arguments):
-    """The arguments of all commands that read a key or a prefix."""
-
-    scope: Scope
-    consistency: Literal["eventual", "bounded", "linearizable"] | None
-
-
-def add_consistency(command: Parser) -> None:
-    """Add the option of all commands that read."""
-    summary = "default: linearizable, or the store's default if it is read-only"
-    command.add_argument("--consistency", **types.one_of("eventual", "bounded", "linearizable"), help=summary)
-
-
 class ListArguments(ReadArguments):
     """The arguments of `get` and `ls`."""
 
+    scope: Scope
     at: Point | None
     start: bytes | None = None
     end: bytes | None = None
@@ -39,7 +28,7 @@ class ListArguments(ReadArguments):
 def _add_read(command: Parser) -> None:
     summary = f"read the state at this point in the past: {scopes.POINT_FORMS}"
     command.add_argument("--at", "--revision", **scopes.POINT, help=summary)
-    add_consistency(command)
+    add_read_options(command)
 
 
 def _add_get(command: Parser) -> None:

@@ -8,6 +8,7 @@ from typing import Final
 from sharedlogkv.cli import argument_types as types
 from sharedlogkv.cli.options import scopes, sources
 from sharedlogkv.cli.options.command import Command, Parser, UsageError
+from sharedlogkv.cli.options.reads import add_accept_doubt
 from sharedlogkv.cli.options.scopes import POINT, POINT_FORMS
 from sharedlogkv.cli.points import Point
 from sharedlogkv.cli.records import Arguments, Handler
@@ -43,6 +44,7 @@ class UndoArguments(PlanArguments):
     user: str | None
     revision: Revisions | datetime | None
     allow_empty: bool
+    accept_doubt: bool
 
 
 def _add_undo(command: Parser) -> None:
@@ -56,6 +58,7 @@ def _add_undo(command: Parser) -> None:
     add("--revision", **POINT | {"type": lambda text: parse_revisions(text) or POINT["type"](text)}, help=summary)
     add("--with-leases", action="store_true", help="also take keys from their leases, except for locks and elections")
     add("--allow-empty", action="store_true", help="return even to a moment before the store began")
+    add_accept_doubt(command)
     _add_plan(command)
 
 

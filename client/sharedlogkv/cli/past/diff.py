@@ -8,15 +8,17 @@ from sharedlogkv.cli.options.changes import DiffArguments
 from sharedlogkv.cli.past.differences import Kind, compare_states
 from sharedlogkv.cli.past.reading import open_past
 from sharedlogkv.cli.points import describe_point
-from sharedlogkv.cli.reads import widen_folder
+from sharedlogkv.cli.reads import advise_in_outage, widen_folder
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.client import Change, Item, Store
 
 
 async def show_diff(store: Store, arguments: DiffArguments) -> None:
     """Run `slkv diff`."""
-    counts, scope = collections.Counter[Kind](), await widen_folder(store, arguments.scope)
-    with open_past(store, scope, "eventual", accepts_doubt=True) as past:
+    counts, chosen = collections.Counter[Kind](), arguments.consistency
+    scope = await widen_folder(store, arguments.scope, chosen)
+    opening = open_past(store, scope, chosen, accepts_doubt=True, accepts_loss=arguments.accept_doubt)
+    with advise_in_outage(chosen), opening as past:
         before, after = await past.read_state(arguments.first), await past.read_state(arguments.second)
         (oldest, newest), changes = sorted((before.revision, after.revision)), None
         async for difference in compare_states(before, after):

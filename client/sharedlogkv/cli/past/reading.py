@@ -21,12 +21,17 @@ CLOCK_TOLERANCE_SECONDS: Final = 60
 
 @contextlib.contextmanager
 def open_past(
-    store: Store, scope: Scope, consistency: Consistency | None = None, *, accepts_doubt: bool = False
+    store: Store,
+    scope: Scope,
+    consistency: Consistency | None = None,
+    *,
+    accepts_doubt: bool = False,
+    accepts_loss: bool = False,
 ) -> Iterator[Past]:
-    """Yield the past of some keys. Its states and changes are valid during the block."""
+    """Yield the past of some keys. Its states and changes are valid during the block. See `Sources` for the rest."""
     show_scan = functools.partial(show_phase, "reading the log", noun="offset")
     with contextlib.ExitStack() as files:
-        yield Past(Sources(store, scope, consistency, accepts_doubt, files, show_scan, _note_clock))
+        yield Past(Sources(store, scope, consistency, accepts_doubt, files, show_scan, _note_clock, accepts_loss))
 
 
 def describe_hole(hole: Hole) -> str:

@@ -19,6 +19,7 @@ from sharedlogkv.cli.options.export import ExportArguments
 from sharedlogkv.cli.past.reading import open_past
 from sharedlogkv.cli.plans.question import require_consent
 from sharedlogkv.cli.points import describe_point
+from sharedlogkv.cli.reads import advise_in_outage
 from sharedlogkv.cli.scope import Scope, as_folder
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.progress_bar import count_progress
@@ -59,12 +60,16 @@ async def run_export(store: Store, arguments: ExportArguments) -> None:
         streams.note(f"warning: in spite of its name, {arguments.target} will not be encrypted; only a backup can be")
     scope = Scope(as_folder(arguments.prefix or b""), is_prefix=True)
     with open_spool() as items:
-        with open_past(store, scope) as past:
+        chosen = arguments.consistency
+        with advise_in_outage(chosen), open_past(store, scope, chosen, accepts_loss=arguments.accept_doubt) as past:
             state = await past.read_state(arguments.at)
             await _read_keys(state, scope, format_name, items)
         point = describe_point(arguments.at or state.revision, state.revision, now=datetime.now(UTC))
         if not items:
             raise CommandFailed(f"nothing was written: {scope.describe_no_match(f'at {point}')}", ExitStatus.NOT_FOUND)
+        if state.doubt and arguments.prune:
+            problem = "nothing was written, because --prune would delete the files of keys that this state may lack"
+            raise CommandFailed(f"{problem}; export it without --prune", ExitStatus.HISTORY_GONE)
         if is_output:
             _write_output(items, format_name, is_dry_run=arguments.dry_run)
             return

@@ -5,6 +5,7 @@ brought a released lock back, it would stay until its lease ends. If it removed 
 
 | change | by default | with `--with-leases` |
 |---|---|---|
+| a deletion, if the past state is not proven | left out | left out |
 | the key is a place in the queue of a lock or an election | left out | left out |
 | a new value under the same lease | undone | undone |
 | a key without a lease was overwritten with its own time to live | undone | undone |
@@ -53,6 +54,8 @@ class LeaseRules:
 
     async def _judge(self, write: Difference) -> Difference | Reason:
         """Return the write to send, or the reason to leave it out."""
+        if write.after is None and self._past.doubt:
+            return Reason.UNPROVEN
         present, wanted = (item and item.lease for item in (write.before, write.after))
         if any(lease and is_in_lock_queue(write.key, lease) for lease in (present, wanted)):
             return Reason.LOCK

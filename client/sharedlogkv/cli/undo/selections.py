@@ -131,7 +131,7 @@ async def _fill(
         return False
     if not changes.is_exact:
         streams.note("the topic's compaction lag is short, so a revision may stand for several changes")
-    with open_past(store, touched) as past:
+    with open_past(store, touched, accepts_loss=arguments.accept_doubt) as past:
         state, now = await past.read_state(changes.after), datetime.now(UTC)
         plan.scope, plan.revision = touched, changes.revision
         rules = LeaseRules(store, state, with_leases=arguments.with_leases)

@@ -21,7 +21,7 @@ from sharedlogkv.client import Store
 
 async def plan_return(plan: Plan, store: Store, scope: Scope, arguments: UndoArguments) -> Outline:
     """Plan the writes that give the keys their state at `--to`."""
-    with open_past(store, scope, accepts_doubt=True) as past:
+    with open_past(store, scope, accepts_doubt=True, accepts_loss=arguments.accept_doubt) as past:
         now, changes = datetime.now(UTC), None
         wanted, until, present = [await past.read_state(point) for point in (arguments.to, arguments.until, None)]
         if arguments.until is not None and wanted.revision > until.revision:

@@ -6,7 +6,7 @@ to restore an item with these members, but ignore the list. So they restore toda
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -22,6 +22,7 @@ IDLE_SECONDS: Final = 1.0
 """A store counts as idle after this time without a write."""
 _MAX_PAUSE_SECONDS: Final = 0.01
 _MEMBERS: Final = ("time", "user")
+_NO_HEADERS: Final[Mapping[str, str]] = {}
 
 
 @dataclass(slots=True)
@@ -55,7 +56,9 @@ def join_origins(page: Json) -> list[Json]:
     return [{**item, **origin} for item, origin in zip(page["items"], page["origins"], strict=True)]
 
 
-async def read_pages(transport: Transport, path: str, query: Query) -> AsyncIterator[Page]:
+async def read_pages(
+    transport: Transport, path: str, query: Query, headers: Mapping[str, str] = _NO_HEADERS
+) -> AsyncIterator[Page]:
     """Yield all pages of a list. Each is emptied before the next one arrives, which saves memory.
 
     While other clients write, the pages are small, and a short pause follows each one. A change of the session's token
@@ -65,7 +68,7 @@ async def read_pages(transport: Transport, path: str, query: Query) -> AsyncIter
     while True:
         began, token = time.monotonic(), transport.token
         limit = IDLE_PAGE_ITEMS if began - written_at > IDLE_SECONDS else BUSY_PAGE_ITEMS
-        answer = await ask_page(transport, path, {**query, "limit": limit, "cursor": cursor})
+        answer = await ask_page(transport, path, {**query, "limit": limit, "cursor": cursor}, headers)
         page = Page(answer.json(), answer.body, answer.headers.get("SLKV-Doubt", ""))
         yield page
         if (cursor := page.document.get("cursor")) is None:
@@ -76,9 +79,9 @@ async def read_pages(transport: Transport, path: str, query: Query) -> AsyncIter
             await asyncio.sleep(min(written_at - began, _MAX_PAUSE_SECONDS))
 
 
-async def ask_page(transport: Transport, path: str, query: Query) -> Answer:
+async def ask_page(transport: Transport, path: str, query: Query, headers: Mapping[str, str] = _NO_HEADERS) -> Answer:
     """Return one page. Raises `Forbidden` if the user's rules would leave out keys."""
-    answer = await transport.call(Request("GET", path, query))
+    answer = await transport.call(Request("GET", path, query, headers))
     if "SLKV-Filter" in answer.headers:
         if query.get("end") is not None:
             raise Forbidden("the user may not read this key")

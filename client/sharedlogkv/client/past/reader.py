@@ -39,7 +39,8 @@ class Past:
         """
         if self._present is None:
             ask = functools.partial(ask_page, self.sources.store.transport, LIST_PATH)
-            answer = await read_latest(lambda level: ask({**self.sources.as_range, "limit": 1, "consistency": level}))
+            query = {**self.sources.as_range, "limit": 1}
+            answer = await read_latest(lambda level: ask({**query, "consistency": level}), self.sources.consistency)
             self._present = int(answer.json()["revision"])
         require_reached(point, self._present)
         if isinstance(point, datetime):
@@ -49,7 +50,7 @@ class Past:
     async def read_logged_state(self, point: Point) -> State:
         """Return the state from the log, or from the replica's memory if only that reaches the point."""
         try:
-            log = await read_latest(functools.partial(scan_state, self.sources, point))
+            log = await read_latest(functools.partial(scan_state, self.sources, point), self.sources.consistency)
         except HistoryGone as refusal:
             if (state := await self._recall_state(point, refusal.problem)) is None:
                 raise

@@ -35,11 +35,12 @@ class Sources:
     Attributes:
         store: the client.
         keys: the keys.
-        consistency: of watches, as for `read_latest`.
-        accepts_doubt: True if a state that the store can't prove is only worth a warning.
+        consistency: as for `read_latest`.
+        accepts_doubt: True if a state that the store can't prove is only worth a warning, unless a loss is known.
         files: closes the temporary files of the results.
         show_scan: takes the number of a scan's offsets, and yields a function that adds to its progress.
         show_clock: takes the seconds by which the log's clock is ahead, after a scan for a moment.
+        accepts_loss: True if the user has asked for a state even if a known loss may falsify it.
     """
 
     store: Store
@@ -49,6 +50,12 @@ class Sources:
     files: contextlib.ExitStack
     show_scan: Callable[[int], contextlib.AbstractContextManager[Callable[[int], None]]]
     show_clock: Callable[[float], None]
+    accepts_loss: bool = False
+
+    @property
+    def headers(self) -> dict[str, str]:
+        """The header fields of a request for a state."""
+        return {"SLKV-Accept-Doubt": "true"} if self.accepts_loss else {}
 
     @property
     def as_range(self) -> Query:
@@ -81,7 +88,7 @@ class Sources:
     async def scan(self, path: str, query: Query) -> AsyncGenerator[Json, None]:
         """Yield the lines of a scan after the first one. The caller closes the iteration at its last line."""
         transport, position = self.store.transport, 0
-        answer = await transport.open_stream(Request("GET", path, query))
+        answer = await transport.open_stream(Request("GET", path, query, self.headers))
         assert answer.rest is not None
         with contextlib.closing(answer), self.show_scan(answer.json()["end"]) as advance:
             while True:

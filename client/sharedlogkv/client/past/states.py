@@ -18,6 +18,9 @@ from sharedlogkv.client.transport import DOUBT_MESSAGE
 LIST_PATH: Final = "/v1/kv"
 PAGE_BYTES: Final = 1 << 20
 
+_WITHOUT_LOSS: Final = ("compaction may have removed", "the times in the log are out of order")
+"""The beginnings of the doubts that no known loss causes. A replica of 0.4.0 sends the others without being asked."""
+
 _SCHEMA: Final = """
     CREATE TABLE items (name BLOB PRIMARY KEY, document TEXT) WITHOUT ROWID;
     CREATE TABLE leases (name BLOB PRIMARY KEY, document TEXT) WITHOUT ROWID;
@@ -97,7 +100,7 @@ class State:
         if self.log is None:
             query = {**self.sources.as_range, "revision": self.revision, "consistency": "eventual"}
             with contextlib.suppress(HistoryGone):
-                async for page in read_pages(self.sources.store.transport, path, query):
+                async for page in read_pages(self.sources.store.transport, path, query, self.sources.headers):
                     self._accept(page.doubt)
                     if page.document["items"]:
                         last_key = parse_member(page.document["items"][-1], "key")
@@ -124,8 +127,10 @@ class State:
             logger.warning(DOUBT_MESSAGE, doubt)
 
     def _accept(self, doubt: str) -> None:
-        if doubt and not self.sources.accepts_doubt:
-            raise HistoryGone(f"history-gone: revision {self.revision} is out of reach: {doubt}")
+        is_accepted = self.sources.accepts_loss or (self.sources.accepts_doubt and doubt.startswith(_WITHOUT_LOSS))
+        if doubt and not is_accepted:
+            remedy = "to read it anyway, pass --accept-doubt"
+            raise HistoryGone(f"history-gone: revision {self.revision} is out of reach: {doubt}; {remedy}")
         self.doubt = doubt or self.doubt
 
 

@@ -26,7 +26,7 @@ is a point before a skip, because its state may have had the records that were l
 record.
 
 A state out of reach is often true nevertheless. It is *plausible* if it is no copy, if the lag and the gaps allow it,
-and if no later record names a predecessor that is missing. `service/past.py` serves such a state with a doubt.
+and if no later record names a predecessor that is missing. `service/past.py` decides who gets such a state.
 """
 
 import enum
@@ -185,6 +185,14 @@ class PastScan:
         is_first = self._target.revision == 0 or (self._point is not None and self._point.position == START)
         return is_first and not (self._has_earlier_life or self._is_ambiguous)
 
+    @property
+    def loss(self) -> ScanRefusal | None:
+        """The loss in the complete scan that may falsify the state; None if the scan has met none."""
+        if self._has_damage_before_point:
+            return ScanRefusal.DAMAGED
+        is_skipped = self._is_at_or_after(self._original) and not self._is_at_or_after(self._beginning)
+        return ScanRefusal.SKIPPED if is_skipped else None
+
     def add(self, batch: Batch) -> ScanStep:
         """Process a batch."""
         step = ScanStep([], [], [], min(batch.position, self._end))
@@ -229,12 +237,12 @@ class PastScan:
             is_end_young: True if no record after the end of the scan is older than the lag.
         """
         is_young = is_end_young if self._point is None else self._point.time_ms > horizon_ms
-        if self._has_damage_before_point:
-            return ScanRefusal.DAMAGED
+        if self.loss is not None:
+            return self.loss
         if self._has_gap_before_point and not (is_young and self._is_at_or_after(self._intact)):
             return ScanRefusal.COMPACTED
         if not self._is_at_or_after(self._beginning):
-            return ScanRefusal.SKIPPED if self._is_at_or_after(self._original) else ScanRefusal.BEFORE_BEGINNING
+            return ScanRefusal.BEFORE_BEGINNING
         return ScanRefusal.AMBIGUOUS if self._is_ambiguous else None
 
     def is_plausible(self, *, horizon_ms: int) -> bool:
