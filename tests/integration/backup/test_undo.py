@@ -153,17 +153,16 @@ def test_an_undo_takes_back_an_overwrite_with_a_ttl_and_names_the_keys_that_may_
     url = start_store().url
     revision, lease = with_store(url, change_leased_keys)
     result = slkv(url, "undo", "--all", "--to", revision, "--yes", "-o", "json")
-    left_out = {"expired": "lease-ended", "own ttl": "was-leased"}
+    left_out = {"deleted": "was-leased", "expired": "lease-ended", "own ttl": "was-leased"}
     left_out |= dict.fromkeys(("registered", "simple lock", "taken"), "leased")
     assert read_left_out(result) == left_out
-    assert (result.json()["written"], result.json()["leased"]) == (3, 5)
-    assert "if this was a released lock, it is held again" in result.notes
+    assert (result.json()["written"], result.json()["leased"]) == (2, 6)
     items = read_items(url)
     assert [(items[key].value, items[key].lease) for key in ("lasting", "same lease")] == [
         (b"old", None),
         (b"old", lease),
     ]
-    assert items.keys() == {"deleted", "lasting", "same lease", "registered", "simple lock", "taken"}
+    assert items.keys() == {"lasting", "same lease", "registered", "simple lock", "taken"}
     output = slkv(url, "undo", "--all", "--to", revision).output
     assert "Nothing to undo" not in output
     assert [line[2:].split("   left out: ")[0] for line in output.splitlines() if line[0] == "!"] == list(left_out)
@@ -174,10 +173,27 @@ def test_with_leases_a_key_comes_back_with_its_live_lease_or_the_rest_of_its_own
     revision, lease = with_store(url, change_leased_keys)
     result = slkv(url, "undo", "--all", "--to", revision, "--yes", "--with-leases", "-o", "json")
     assert read_left_out(result) == {"expired": "lease-ended"}
+    assert "if this was a released lock, it is held again" in result.notes
     assert read_values(url) == dict.fromkeys(("deleted", "lasting", "own ttl", "same lease", "taken"), b"old")
     items = read_items(url)
     assert (items["deleted"].lease, items["taken"].lease) == (lease, None)
     assert 29 * 86400 < with_store(url, lambda store: store.leases.get(items["own ttl"].lease)).ttl_seconds < 30 * 86400
+
+
+@pytest.mark.parametrize(("is_released", "value"), [(False, b"first"), (True, b"second")])
+def test_an_overwritten_key_returns_to_its_lease_unless_it_was_released_in_between(
+    start_store, slkv, is_released, value
+):
+    async def overwrite(store):
+        revision = (await store.put("lock", "first", lease=(await store.leases.grant(600)).id)).revision
+        if is_released:
+            await store.delete("lock")
+        await store.put("lock", "second")
+        return revision
+
+    url = start_store().url
+    slkv(url, "undo", "--all", "--to", with_store(url, overwrite), "--yes")
+    assert read_values(url) == {"lock": value}
 
 
 def test_the_past_of_a_prefix_tells_nothing_about_the_leases_of_other_keys(start_store):

@@ -121,6 +121,23 @@ def test_a_selection_without_changes_is_an_error_that_says_why(start_store, slkv
     assert "has not reached revision 99" in slkv(url, "undo", "--revision=99").notes
 
 
+@SOURCES
+@pytest.mark.parametrize(("deleter", "values"), [("ada", {}), ("bob", {"lock": b"held"})])
+@pytest.mark.parametrize("form", ["lock", "--all --to {held}", "--revision {deleted}", "--user {deleter} --to {held}"])
+def test_a_released_lock_stays_free_and_a_key_that_another_user_has_deleted_returns(
+    start_store, slkv, history_bytes, deleter, values, form
+):
+    async def acquire(store):
+        return (await store.put("lock", "held", lease=(await store.leases.grant(600)).id)).revision
+
+    policy = build_policy(*(build_user(name, "admin") for name in ("ada", "bob", "ops")))
+    url = start_store(policy=policy, history_bytes=history_bytes).url
+    held = with_store(url, acquire, bearer_token=token_of("ada"))
+    words = form.format(held=held, deleted=write(url, deleter, {"lock": None}), deleter=deleter).split()
+    slkv(url, "undo", *words, "--yes")
+    assert read_values(url) == values
+
+
 def test_a_store_without_names_says_so(start_store, slkv):
     url = start_store(policy=POLICY, record_users=False).url
     write(url, "ada", {"a": "1"})

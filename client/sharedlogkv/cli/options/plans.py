@@ -56,7 +56,7 @@ def _add_undo(command: Parser) -> None:
     add("--user", metavar="NAME", type=types.parse_user, help="undo only this user's changes since --to; others' stay")
     summary = "undo only these revisions, such as 7 or 7..9,12, or the last change up to this moment"
     add("--revision", **POINT | {"type": lambda text: parse_revisions(text) or POINT["type"](text)}, help=summary)
-    add("--with-leases", action="store_true", help="also take keys from their leases, except for locks and elections")
+    add("--with-leases", action="store_true", help="also change the leases of keys, and bring released keys back")
     add("--allow-empty", action="store_true", help="return even to a moment before the store began")
     add_accept_doubt(command)
     _add_plan(command)

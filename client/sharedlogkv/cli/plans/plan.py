@@ -30,7 +30,7 @@ class Reason(enum.Enum):
 
     LOCK = "it belongs to a lock or an election"
     LEASED = "it has a lease, and may be a lock; --with-leases includes it"
-    WAS_LEASED = "it had a time to live, and may be a released lock; --with-leases includes it"
+    WAS_LEASED = "it had a lease or a time to live, and may be a released lock; --with-leases includes it"
     LEASE_ENDED = "its lease has ended, or belongs to another user"
     UNPROVEN = "the past state lacks it, but may be incomplete; check the key, and use `del`"
     CHANGED_LATER = "it has changed afterwards"

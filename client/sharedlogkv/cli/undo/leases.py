@@ -9,7 +9,8 @@ brought a released lock back, it would stay until its lease ends. If it removed 
 | the key is a place in the queue of a lock or an election | left out | left out |
 | a new value under the same lease | undone | undone |
 | a key without a lease was overwritten with its own time to live | undone | undone |
-| the key has no lease now, and its former lease lasts | undone, with a remark | undone, with a remark |
+| its former lease lasts, and a single put has taken the key from it | undone | undone |
+| its former lease lasts, and another user has deleted the key | undone, with a remark | undone, with a remark |
 | the key's former lease has ended | left out | undone if it was the key's own, and time is left |
 | any other | left out | undone |
 
@@ -22,7 +23,7 @@ from typing import Final
 
 from sharedlogkv.cli.past.differences import Difference
 from sharedlogkv.cli.plans.plan import Plan, Reason, is_in_lock_queue
-from sharedlogkv.client import Store
+from sharedlogkv.client import Change, Store
 from sharedlogkv.client.model import Json
 from sharedlogkv.client.past.states import State
 from sharedlogkv.client.plans import ask_lease
@@ -41,9 +42,12 @@ class LeaseRules:
         self._with_leases = with_leases
         self._leases: dict[str, Json | None] = {}
 
-    async def add(self, plan: Plan, write: Difference, remark: str) -> bool:
-        """Add a write to the plan, or leave it out and return False."""
-        outcome = await self._judge(write)
+    async def add(self, plan: Plan, write: Difference, remark: str, change: Change | None) -> bool:
+        """Add a write to the plan, or leave it out and return False.
+
+        `change` is the change that the write takes back; None if there may be several.
+        """
+        outcome = await self._judge(write, change)
         if isinstance(outcome, Reason):
             plan.leave_out(write.key, outcome)
             return False
@@ -52,7 +56,7 @@ class LeaseRules:
         plan.add(outcome, remark)
         return True
 
-    async def _judge(self, write: Difference) -> Difference | Reason:
+    async def _judge(self, write: Difference, change: Change | None) -> Difference | Reason:
         """Return the write to send, or the reason to leave it out."""
         if write.after is None and self._past.doubt:
             return Reason.UNPROVEN
@@ -63,8 +67,10 @@ class LeaseRules:
             return write
         if wanted and await self._describe(wanted) is None:
             return await self._renew(write, wanted)
-        if self._with_leases or not present:
+        if self._with_leases:
             return write
+        if not present:
+            return Reason.WAS_LEASED if _may_be_released(write, change) else write
         was_lasting = write.after is not None and not wanted
         return write if was_lasting and (await self._describe(present) or {}).get("endsWhenEmpty") else Reason.LEASED
 
@@ -84,3 +90,11 @@ class LeaseRules:
                 self._leases.clear()
             self._leases[lease] = await ask_lease(self._store, lease)
         return self._leases[lease]
+
+
+def _may_be_released(write: Difference, change: Change | None) -> bool:
+    """Return whether the writer of the wanted key may have deleted it, as the holder of a lock does."""
+    if change is None:
+        return True
+    writer = write.after and write.after.user
+    return write.before is None and (not writer or change.user in (None, writer))

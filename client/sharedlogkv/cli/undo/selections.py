@@ -147,7 +147,7 @@ async def _fill(
             else:
                 kept = f"; goes back only to {trail.kept.describe(now=now)}" if trail.kept.count else ""
                 write = Difference(key, trail.present, trail.wanted)
-                await rules.add(plan, write, trail.authors.describe(now=now) + kept)
+                await rules.add(plan, write, trail.authors.describe(now=now) + kept, trail.authors.only_change)
     return True
 
 

@@ -40,7 +40,9 @@ async def plan_return(plan: Plan, store: Store, scope: Scope, arguments: UndoArg
                 authors = Authors()
                 for change in changes.table.read_changes(key):
                     authors.add(change)
-                if await rules.add(plan, write, authors.describe(now=now)):
+                if await rules.add(
+                    plan, write, authors.describe(now=now), None if changes.hole else authors.only_change
+                ):
                     continue
             if arguments.until is None:
                 plan.keep(key, item)

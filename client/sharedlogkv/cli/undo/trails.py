@@ -28,6 +28,11 @@ class Authors:
     last: Change | None = None
     users: dict[str | None, None] = field(default_factory=dict)
 
+    @property
+    def only_change(self) -> Change | None:
+        """The change, if there is just one."""
+        return self.last if self.count == 1 else None
+
     def add(self, change: Change) -> None:
         """Add a later change."""
         self.count += 1
