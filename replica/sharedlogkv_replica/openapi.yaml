@@ -182,6 +182,7 @@ paths:
         - $ref: "#/components/parameters/ifMatch"
         - $ref: "#/components/parameters/ifNoneMatchOfWrite"
         - $ref: "#/components/parameters/idempotencyKey"
+        - $ref: "#/components/parameters/planLock"
         - name: SLKV-Value-Limit
           in: header
           description: Applies the higher size limit of etcd's API, so that any stored value can be written again.
@@ -322,6 +323,7 @@ paths:
         Transactions are strictly serializable, also if they only read. A transaction without `put` and `delete` ignores
         `Idempotency-Key`, and reads again.
       parameters:
+        - $ref: "#/components/parameters/planLock"
         - $ref: "#/components/parameters/idempotencyKey"
       requestBody:
         required: true
@@ -593,6 +595,47 @@ paths:
         "501": {$ref: "#/components/responses/ConditionsUnsupported"}
         "503": {$ref: "#/components/responses/WriteUnavailable"}
         "504": {$ref: "#/components/responses/OutcomeUnknown"}
+
+  /v1/plan-locks/{id}:
+    parameters:
+      - name: id
+        in: path
+        required: true
+        description: A random id, which the client chooses anew for each lock.
+        schema: {$ref: "#/components/schemas/LeaseId"}
+    put:
+      operationId: takePlanLock
+      tags: [transactions]
+      summary: Take the lock by which `slkv import` and `slkv undo` exclude each other.
+      description: |
+        The lock covers the keys of the range that the caller may write, and hinders only other locks. It ends with the
+        leader's term, or 10 seconds after the last request that names it. 412 means that another lock overlaps.
+      parameters:
+        - $ref: "#/components/parameters/prefix"
+        - $ref: "#/components/parameters/start"
+        - $ref: "#/components/parameters/end"
+      responses: &plan-lock-responses
+        "200":
+          description: Done. The object is empty if the leader is of an earlier release, which keeps no locks.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  lastPlanRevision:
+                    description: After a `PUT`, no plan has written to the range after this revision.
+                    type: integer
+        default: {$ref: "#/components/responses/AnyProblem"}
+    post:
+      operationId: extendPlanLock
+      tags: [transactions]
+      summary: Extend a plan's lock. 412 means that it has ended.
+      responses: *plan-lock-responses
+    delete:
+      operationId: releasePlanLock
+      tags: [transactions]
+      summary: Release a plan's lock, if it is held.
+      responses: *plan-lock-responses
 
   /v1/keys:
     get:
@@ -1163,6 +1206,11 @@ components:
       in: query
       description: Read the state at this revision. The replica waits for a revision that it has not reached.
       schema: {$ref: "#/components/schemas/Revision"}
+    planLock:
+      name: SLKV-Plan-Lock
+      in: header
+      description: The write gets 412 unless this lock of `/v1/plan-locks` is still held. It also extends the lock.
+      schema: {$ref: "#/components/schemas/LeaseId"}
     acceptDoubt:
       name: SLKV-Accept-Doubt
       in: header

@@ -2,11 +2,12 @@
 
 import json
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Self
 
 from sharedlogkv.client.errors import LeaseNotFound, Refused, Unsupported
 from sharedlogkv.client.keepalives import lease_path
-from sharedlogkv.client.messages import Request, percent_encode
+from sharedlogkv.client.messages import Query, Request, percent_encode
 from sharedlogkv.client.model import Item, Json
 from sharedlogkv.client.store import Store
 from sharedlogkv.client.transactions import Compare, Operation, build_transaction
@@ -30,6 +31,14 @@ async def ask_lease(store: Store, lease: str) -> Json | None:
         return None
 
 
+async def call_lock(
+    store: Store, method: str, lock_id: str, query: Query | None = None, *, timeout_seconds: float | None = None
+) -> Json:
+    """Return the answer to a request about the lock of a plan."""
+    request = Request(method, f"/v1/plan-locks/{lock_id}", query or {})
+    return (await store.transport.call(request, timeout_seconds)).json()
+
+
 class PreparedWrite:
     """A write that the store carries out once, however often it is sent. So a repetition tells its outcome."""
 
@@ -48,6 +57,10 @@ class PreparedWrite:
         condition = {"If-None-Match": "*"} if before is None else {"If-Match": f'"{before.version}"'}
         query, headers = {"lease": after.lease, "ttl": ttl_seconds}, {**condition, "SLKV-Value-Limit": "etcd"}
         return cls(Request("PUT", f"/v1/kv/{percent_encode(after.key)}", query, headers, after.value))
+
+    def require_lock(self, lock_id: str) -> None:
+        """Let the write fail with `ConditionFailed` unless a plan's lock is still held."""
+        self._request = replace(self._request, headers={**self._request.headers, "SLKV-Plan-Lock": lock_id})
 
     async def send(self, store: Store) -> int:
         """Return the write's revision. Raises the errors of the client."""

@@ -4,6 +4,7 @@ Path, method, key and conditions are checked before the readiness. So a client l
 replica that is not ready.
 """
 
+import functools
 import importlib.resources
 from collections.abc import Callable
 from typing import Final
@@ -18,6 +19,7 @@ from sharedlogkv_replica.http_api import (
     key_tree,
     leases,
     past,
+    plan_locks,
     preconditions,
     read_options,
     restore,
@@ -30,7 +32,7 @@ from sharedlogkv_replica.http_api.read_pipeline import ReadPipeline
 from sharedlogkv_replica.http_api.reads import ReadEndpoints
 from sharedlogkv_replica.http_api.state_headers import lag_header, state_headers
 from sharedlogkv_replica.http_api.values import FRESHNESS
-from sharedlogkv_replica.http_api.writes import WriteEndpoints
+from sharedlogkv_replica.http_api.writes import LOCK_FIELD, WriteEndpoints
 from sharedlogkv_replica.http_server import cors
 from sharedlogkv_replica.http_server.messages import Answer, Request, Response
 from sharedlogkv_replica.http_server.router import READ_METHODS, Endpoint, Router
@@ -50,7 +52,7 @@ from sharedlogkv_replica.service.status import MONITOR
 _VALUE_LIMIT_FIELD: Final = b"slkv-value-limit"
 _FIELDS: Final = frozenset(
     {b"accept", b"content-range", b"if-unmodified-since", b"last-event-id", *preconditions.FIELDS, *cors.FIELDS}
-    | {b"slkv-resumes", cors.SITE_FIELD, _VALUE_LIMIT_FIELD, read_options.ACCEPT_DOUBT_FIELD}
+    | {b"slkv-resumes", cors.SITE_FIELD, _VALUE_LIMIT_FIELD, LOCK_FIELD, read_options.ACCEPT_DOUBT_FIELD}
 )
 _READER_OR_MONITOR: Final = Permission(Action.READ, Scope.ANY_KEY, Action.MONITOR)
 
@@ -82,6 +84,7 @@ class DataHandler:
         writes = WriteEndpoints(service)
         transaction = transactions.TransactionEndpoint(writes, service.state)
         lease = leases.LeaseEndpoints(writes, service.state)
+        route_lock = functools.partial(plan_locks.route, writes, service.state)
         backups, restores = backup.BackupEndpoints(service, pipeline), restore.RestoreEndpoints(service, writes)
         endpoints = [
             Endpoint(READ_METHODS, "/v1/kv/{key}", Permission(Action.READ, Scope.KEY), reads.route_value),
@@ -97,6 +100,7 @@ class DataHandler:
             Endpoint(READ_METHODS, "/v1/leases/{id}", WRITER, lease.route_describe),
             Endpoint((b"DELETE",), "/v1/leases/{id}", WRITER, lease.route_revoke),
             Endpoint((b"POST",), "/v1/leases/{id}/keepalive", WRITER, lease.route_keepalive),
+            Endpoint(plan_locks.METHODS, "/v1/plan-locks/{id}", WRITER, route_lock),
             Endpoint((b"GET",), "/v1/past", READER, past.PastEndpoint(service, pipeline).route),
             Endpoint((b"GET",), "/v1/changes", READER, changes.ChangesEndpoint(service, pipeline).route),
             Endpoint((b"GET",), "/v1/backup", READER_OF_ALL, backups.route_summary),

@@ -7,6 +7,8 @@ import functools
 from collections.abc import Callable
 from typing import Final, TypeAlias
 
+import msgspec
+
 from sharedlogkv_replica.core.health.memory_budget import LARGE_BYTES
 from sharedlogkv_replica.core.records import NO_LEASE, LeaseId
 from sharedlogkv_replica.core.revisions import revision_of
@@ -14,6 +16,8 @@ from sharedlogkv_replica.core.writes.transactions import (
     Condition,
     Delete,
     Get,
+    LockRequest,
+    LockResult,
     Operation,
     Put,
     Transaction,
@@ -28,6 +32,7 @@ from sharedlogkv_replica.http_server.urls import NO_PARAMETERS, parse_query
 from sharedlogkv_replica.service.service import Service
 from sharedlogkv_replica.service.writes import CheckedWrite
 
+LOCK_FIELD: Final = b"slkv-plan-lock"
 _REPLAYED: Final = b"Idempotency-Replayed: true\r\n"
 
 
@@ -52,6 +57,8 @@ class WriteEndpoints:
         A transaction whose result may be large waits for room in the memory budget, and its response is long work.
         """
         idempotency_key = preconditions.parse_idempotency_key(request.headers)
+        if transaction.lock is None and (lock_id := request.headers.get(LOCK_FIELD)) is not None:
+            transaction = msgspec.structs.replace(transaction, lock=LockRequest(lease_options.parse_lease_id(lock_id)))
         write = self._writes.check(request, transaction, idempotency_key=idempotency_key)
         finish = functools.partial(self._finish, write, render)
         if write.result_bytes < LARGE_BYTES:
@@ -70,9 +77,11 @@ class WriteEndpoints:
         return PendingResponse(self._writes.send(write), defer_finish, abandonable=False)
 
     def _finish(self, write: CheckedWrite, render: _Render, request: Request, pending: PendingResponse) -> Response:
-        return render(
-            request, self._writes.take_result(request, pending.future, began_at=pending.began_at, write=write)
-        )
+        result = self._writes.take_result(request, pending.future, began_at=pending.began_at, write=write)
+        if not result.succeeded and isinstance(result, LockResult):
+            detail = "the plan's lock has ended, or another plan holds one of its keys; nothing was written"
+            return problem("precondition-failed", detail, state=self.result_headers(request, result))
+        return render(request, result)
 
     def result_headers(self, request: Request, result: TransactionResult) -> bytes:
         """Return the header lines of a result: token, lag, and whether it repeats an earlier one."""

@@ -49,9 +49,8 @@ def with_caller(transaction: Transaction, caller: Caller, request: RequestId | N
     then, otherwise, admin = transaction.then, transaction.otherwise, is_admin(caller)
     sends_ranges = not caller.auth_revision and not admin and uses_lease(then + otherwise)
     writable = caller.ranges[Action.WRITE].encode() if sends_ranges else b""
-    return Transaction(
-        then, transaction.conditions, otherwise, request, caller.name, admin, caller.auth_revision, writable
-    )
+    conditions, lock = transaction.conditions, transaction.lock
+    return Transaction(then, conditions, otherwise, request, caller.name, admin, caller.auth_revision, writable, lock)
 
 
 def require_rights(guard: Guard, call: Call, transaction: Transaction) -> None:

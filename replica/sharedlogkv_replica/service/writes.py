@@ -199,7 +199,7 @@ class Writes:
 
 def _is_plain(transaction: Transaction) -> bool:
     """Return whether a store without a leader can carry out `transaction`: it puts or deletes one key."""
-    if transaction.conditions or transaction.otherwise or len(transaction.then) != 1:
+    if transaction.conditions or transaction.otherwise or transaction.lock is not None or len(transaction.then) != 1:
         return False
     operation = transaction.then[0]
     return (

@@ -12,9 +12,10 @@ import pytest
 
 from sharedlogkv.cli.arguments import parse_arguments
 from sharedlogkv.cli.errors import ExitStatus
-from sharedlogkv.cli.plans import conflicts, execution
+from sharedlogkv.cli.plans import execution, lock
 from sharedlogkv.cli.scope import Scope
 from sharedlogkv.client import OutcomeUnknown, Put
+from sharedlogkv.client.messages import Request
 from sharedlogkv.client.plans import PreparedWrite
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.support.replica.access import build_policy, build_user, token_of
@@ -44,7 +45,6 @@ def meanwhile(monkeypatch):
 
     def answer_after(url, work):
         def answer(**_):
-            monkeypatch.undo()
             with ThreadPoolExecutor() as pool:
                 pool.submit(with_store, url, work).result()
 
@@ -161,7 +161,7 @@ def test_the_plan_says_truly_whether_it_is_atomic(start_store, slkv, save, count
     assert read_values(url) == files
 
 
-@pytest.mark.parametrize("key", ["p/new17", "p/same0000199", "p/unseen"])
+@pytest.mark.parametrize("key", ["p/new17", "p/same0000199"])
 @pytest.mark.parametrize("count", [18, 130])
 def test_an_import_of_any_size_writes_nothing_after_a_conflict_during_its_question(
     start_store, slkv, save, meanwhile, count, key
@@ -174,11 +174,6 @@ def test_an_import_of_any_size_writes_nothing_after_a_conflict_during_its_questi
     result = slkv(url, "import", save(files), "--prefix=p", "--prune")
     assert (result.status, read_values(url)) == (ExitStatus.CONDITION_FAILED, before | {key: b"theirs"})
     assert f"nothing was written, because somebody has changed the key '{key}'" in result.notes
-
-
-@pytest.fixture(autouse=True)
-def no_wait_for_busy_writers(monkeypatch):
-    monkeypatch.setattr(conflicts, "PAUSES_SECONDS", [0])
 
 
 @pytest.fixture
@@ -214,14 +209,29 @@ def test_a_large_import_leaves_out_a_key_that_changes_on_its_way_and_then_delete
     assert "Wrote 129 keys" in result.output
 
 
-@pytest.mark.parametrize(("rivals", "status", "left"), [(1, 0, []), (9, ExitStatus.CONDITION_FAILED, ["3"])])
-def test_an_import_that_lands_beside_a_new_key_plans_again_a_few_times(
-    start_store, slkv, save, before_writes, rivals, status, left
-):
+def test_an_import_that_lands_beside_a_new_key_keeps_it_and_warns(start_store, slkv, save, before_writes):
     url = start_store().url
-    before_writes(*map(str, range(rivals)))
+    before_writes("0")
     result = slkv(url, "import", save({"a": b"1"}), "--all", "--prune", "-y")
-    assert (result.status, list(read_values(url))) == (status, [*left, "a"])
+    assert (result.status, list(read_values(url))) == (0, ["0", "a"])
+    assert "warning: another client has changed 1 key since the plan, such as '0'" in result.notes
+
+
+@pytest.mark.parametrize(
+    ("options", "status"), [(["--yes"], ExitStatus.OK), ([], ExitStatus.CONDITION_FAILED)], ids=["unasked", "asked"]
+)
+@pytest.mark.parametrize("path", ["/v1/unknown", "/v1/txn"], ids=["old replica", "old leader"])
+def test_without_a_lock_a_plan_is_written_and_a_new_key_during_its_question_may_be_a_plans(
+    start_store, slkv, save, meanwhile, monkeypatch, options, status, path
+):
+    async def call_lock(store, *_, **__):
+        return (await store.transport.call(Request("POST", path, body=b"{}"))).json()
+
+    url = start_store().url
+    monkeypatch.setattr(lock, "call_lock", call_lock)
+    meanwhile(url, lambda store: store.put("theirs", "1"))
+    result = slkv(url, "import", save({"a": b"1"}), "--all", "--prune", *options)
+    assert (result.status, list(read_values(url))) == (status, ["theirs" if status else "a"])
 
 
 def test_a_large_renaming_and_its_undo_always_show_all_old_keys_or_all_new_keys(start_store, slkv, save):

@@ -1,35 +1,36 @@
-"""Two plans and an unrelated writer on a real store. A seed chooses the plans, and the order of their writes."""
+"""Two plans and an application on a real store. A seed chooses the plans, the order of their steps, and expiries."""
 
 import asyncio
 import json
 import random
 import re
 import shlex
-from contextvars import ContextVar
 
 import pytest
 
 from sharedlogkv.cli.arguments import parse_arguments
 from sharedlogkv.cli.dispatch import load
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
-from sharedlogkv.cli.plans import conflicts, execution, writes
+from sharedlogkv.cli.plans import execution, lock, receipt, writes
 from sharedlogkv.client import Delete, Put, Store
+from sharedlogkv.client.messages import Request
+from sharedlogkv_replica.core.writes import plan_locks
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.support.replica.http import LOOPBACK, serving
 
 pytestmark = pytest.mark.anyio
 
 NAMES = ("a", "b", "c", "d", "in/a", "in/b", "in/c")
-STOP = ContextVar("stops the running job until its next turn")
 LONG = pytest.mark.slow, pytest.mark.timeout(600)
 
 
 class Job:
-    """A command that stops at each write and pause. It wants `values`, and with `prunes` no other keys."""
+    """A command that stops at each write and lock. It wants `values`, and with `prunes` no other keys."""
 
     def __init__(self, words, prefix="", values=None, *, prunes=False):
         self.words, self.prefix, self.values, self.prunes = [*map(str, words)], prefix, values, prunes
-        self.status, self.output, self.revisions = None, "", []
+        self.status, self.output, self.revisions, self.lock_path = None, "", [], None
+        self.has_lost_lock = False
         self._turn, self._stopped = asyncio.Semaphore(0), asyncio.Semaphore(0)
 
     def apply(self, state):
@@ -40,12 +41,21 @@ class Job:
         self._turn.release()
         await self._stopped.acquire()
 
+    async def lose_lock(self, store):
+        """End the lock without the job's knowledge, as an expiry does."""
+        if self.lock_path:
+            self.has_lost_lock = True
+            await store.transport.call(Request("DELETE", self.lock_path))
+
     async def run(self, url):
         async def stop():
             self._stopped.release()
             await self._turn.acquire()
 
         async def call_in_turn(request, *rest):
+            if request.method == "PUT" and not request.is_write:
+                await stop()
+                self.lock_path = request.path
             if not request.is_write:
                 return await call(request, *rest)
             await stop()
@@ -54,7 +64,6 @@ class Job:
             await stop()
             return answer
 
-        STOP.set(stop)
         await self._turn.acquire()
         async with Store(url) as store:
             call, store.transport.call = store.transport.call, call_in_turn
@@ -131,6 +140,8 @@ async def play(seed, url, store, tmp_path, capfd):
     async def register():
         if chance.random() < 0.3:
             await store.put(f"{root}in/worker{chance.randrange(3)}", str(chance.random()), ttl_seconds=600)
+        if chance.random() < 0.1:
+            await chance.choice(jobs).lose_lock(store)
 
     await interleave(jobs, url, chance, capfd, register)
     end = (await store.list(root, consistency="linearizable")).revision
@@ -140,6 +151,9 @@ async def play(seed, url, store, tmp_path, capfd):
     assert set(statuses) <= {ExitStatus.OK, ExitStatus.CONDITION_FAILED}, root
     if not any(statuses):
         assert states[end] in [one.apply(other.apply(first)) for one, other in zip(jobs, jobs[::-1], strict=True)], root
+    for one, other in zip(jobs, jobs[::-1], strict=True):
+        if one.revisions and other.revisions and min(one.revisions) < min(other.revisions) < max(one.revisions):
+            assert one.has_lost_lock, root
     if len(jobs) == 1:
         assert statuses == [ExitStatus.OK], root
         assert all(each.keys() >= first.keys() or each.keys() >= states[end].keys() for each in states.values()), root
@@ -155,15 +169,20 @@ async def play_beside_orders(seed, url, store, tmp_path, capfd):
     await write(store, root, first)
 
     async def order():
-        orders[key := f"{root}in/order{len(orders)}"] = "paid"
-        await store.put(key, "paid")
+        keys = [f"{root}in/order{len(orders)}{part}" for part in "ab"]
+        revision = (await store.transaction(then=[Put(key, "paid") for key in keys])).revision
+        orders.update(dict.fromkeys(keys, revision))
 
     await interleave(jobs, url, chance, capfd, order)
     found = await read(store, root)
     if len(jobs) == 1:
-        assert (jobs[0].status, found) == (ExitStatus.OK, jobs[0].apply(first) | orders), root
-        assert ("still writing" in jobs[0].output) == bool(jobs[0].prunes and jobs[0].revisions), root
-    elif not any(job.status for job in jobs):
+        seen = int((re.findall(r"the revision was (\d+)", jobs[0].output) or [0])[0])
+        later = {key: "paid" for key, revision in orders.items() if revision > seen or not jobs[0].prunes}
+        assert (jobs[0].status, found) == (ExitStatus.OK, jobs[0].apply(first) | later), root
+        assert ("another client has changed" in jobs[0].output) == bool(jobs[0].prunes and jobs[0].revisions), root
+    elif all("--yes" in job.words for job in jobs):
+        assert [job.status for job in jobs] == [ExitStatus.OK] * 2, root
+    if not any(job.status for job in jobs):
         assert any(found.items() >= job.values.items() for job in jobs), root
 
 
@@ -172,7 +191,8 @@ async def url(request, monkeypatch):
     monkeypatch.setattr(writes, "PART_KEYS", request.param)
     monkeypatch.setattr(writes, "PARALLEL_PARTS", 1)
     monkeypatch.setattr(execution, "require_consent", lambda **_: None)
-    monkeypatch.setattr(conflicts, "sleep", lambda _: STOP.get()())
+    monkeypatch.setattr(lock, "POLL_SECONDS", 0)
+    monkeypatch.setattr(plan_locks, "LOCK_SECONDS", 600)
     async with serving(write_mode=WriteMode.LEADER) as service:
         yield f"http://{LOOPBACK}:{service.server.port}"
 
@@ -185,7 +205,78 @@ async def test_plans_that_succeed_leave_no_mix_and_each_can_be_taken_back(seeds,
 
 
 @pytest.mark.parametrize("seeds", [12, pytest.param(60, marks=LONG)])
-async def test_a_busy_writer_of_new_keys_fails_no_plan_and_hides_no_mix_of_values(seeds, url, tmp_path, capfd):
+async def test_an_application_that_adds_keys_fails_no_plan_and_hides_no_mix_of_values(seeds, url, tmp_path, capfd):
     async with Store(url) as store:
         for seed in range(seeds):
             await play_beside_orders(seed, url, store, tmp_path, capfd)
+
+
+def build_import(file, prefix, values):
+    file.write_text(json.dumps(values))
+    return Job(["import", file, "--prefix", prefix, "--prune", "--yes"])
+
+
+async def finish(job):
+    while job.status is None:
+        await job.step()
+
+
+async def write_once(job):
+    while not job.revisions:
+        await job.step()
+
+
+@pytest.mark.parametrize(
+    ("first", "frozen"),
+    [({"z": "1"}, dict.fromkeys("abcdz", "1")), (dict.fromkeys("abcdz", "1"), {"z": "1"})],
+    ids=["creations", "deletions"],
+)
+@pytest.mark.parametrize("url", [2], indirect=True)
+async def test_a_frozen_holder_writes_nothing_after_another_plan_has_taken_its_writes_back(
+    first, frozen, url, tmp_path
+):
+    sleeper, other = build_import(tmp_path / "1.json", "p/", frozen), build_import(tmp_path / "2.json", "p/", first)
+    async with Store(url) as store, asyncio.TaskGroup() as tasks:
+        await store.transaction(then=[Put(f"p/{key}", value) for key, value in first.items()])
+        tasks.create_task(sleeper.run(url))
+        tasks.create_task(other.run(url))
+        await write_once(sleeper)
+        await sleeper.lose_lock(store)
+        await finish(other)
+        await finish(sleeper)
+        assert (sleeper.status, other.status, len(sleeper.revisions)) == (ExitStatus.CONDITION_FAILED, 0, 1)
+
+
+@pytest.mark.parametrize("url", [2], indirect=True)
+async def test_an_interrupted_plan_frees_its_lock_and_one_that_waits_writes_nothing(url, tmp_path, capfd, monkeypatch):
+    monkeypatch.setattr(receipt, "SETTLE_SECONDS", 0)
+    jobs = [build_import(tmp_path / f"{n}.json", "p/", dict.fromkeys("abc", str(n))) for n in range(3)]
+    tasks = [asyncio.create_task(job.run(url)) for job in jobs]
+    await write_once(jobs[0])
+    for _ in range(3):
+        await jobs[1].step()
+    assert capfd.readouterr().err.count("waiting for another import or undo") == 1
+    for task in tasks[1::-1]:
+        task.cancel()
+        await asyncio.wait([task])
+    await finish(jobs[2])
+    await tasks[2]
+    assert (jobs[1].revisions, jobs[2].status, "waiting" in capfd.readouterr().err) == ([], 0, False)
+
+
+async def test_a_plan_goes_on_under_the_next_leader(tmp_path, monkeypatch):
+    monkeypatch.setattr(writes, "PART_KEYS", 2)
+    monkeypatch.setattr(writes, "PARALLEL_PARTS", 1)
+    job, settings = build_import(tmp_path / "1.json", "p/", dict.fromkeys("abcde", "1")), {"lease_seconds": 1.0}
+    async with asyncio.TaskGroup() as tasks:
+        async with serving(write_mode=WriteMode.LEADER, **settings) as old:
+            url, port = f"http://{LOOPBACK}:{old.server.port}", old.server.port
+            tasks.create_task(job.run(url))
+            await write_once(job)
+            former_lock = job.lock_path
+            await old.ask("PUT", "/v1/kv/elsewhere", body=b"")
+        async with serving(write_mode=WriteMode.LEADER, broker=old.broker, http_port=port, **settings):
+            await finish(job)
+            async with Store(url) as store:
+                assert (job.status, len(await read(store, "p/"))) == (ExitStatus.OK, 5)
+    assert job.lock_path != former_lock

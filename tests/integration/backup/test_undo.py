@@ -17,6 +17,7 @@ import pytest
 from sharedlogkv.cli.errors import ExitStatus, Signalled
 from sharedlogkv.cli.past.differences import Difference
 from sharedlogkv.cli.plans import receipt
+from sharedlogkv.cli.plans.lock import PlanLock
 from sharedlogkv.cli.plans.plan import Plan
 from sharedlogkv.cli.plans.receipt import Receipt
 from sharedlogkv.cli.plans.writes import Writer
@@ -284,7 +285,9 @@ def test_a_foreign_record_that_has_no_version_in_the_plan_is_taken_back(start_st
     async def plan_and_write(store):
         with Plan() as plan:
             plan.add(write)
-            await Writer(store, plan, Receipt(store), limit_bytes=None).write(stops_early=False, has_waited=False)
+            async with PlanLock(store) as lock:
+                writer = Writer(store, plan, Receipt(store), lock, limit_bytes=None)
+                await writer.write(stops_early=False, has_waited=False)
 
     with_store(url, plan_and_write)
     assert read_values(url) == {"key/0000000": b"old"}

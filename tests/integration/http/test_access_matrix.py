@@ -55,6 +55,7 @@ EXPECTED = {
         ("data", "GET HEAD POST", "/v1/leases", WRITERS | {"blog-admin"}, 501),
         ("data", "GET HEAD DELETE", "/v1/leases/{id}", WRITERS | {"blog-admin"}, 501),
         ("data", "POST", "/v1/leases/{id}/keepalive", WRITERS | {"blog-admin"}, 501),
+        ("data", "PUT POST DELETE", "/v1/plan-locks/{id}", WRITERS | {"blog-admin"}, 501),
         ("data", "GET HEAD", "/v1/openapi.yaml", READERS | {"blog-admin"}, 200),
         ("data", "GET HEAD", "/v1/keys", READERS | {"blog-admin"}, 200),
         ("data", "GET", "/v1/past", READERS, 200),

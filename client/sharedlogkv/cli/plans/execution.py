@@ -1,6 +1,5 @@
 """The steps that follow the making of a plan: show it, ask, write it, and report."""
 
-import collections
 import itertools
 import shlex
 import sys
@@ -8,9 +7,9 @@ from collections.abc import Iterable, Mapping
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.options.plans import PlanArguments
-from sharedlogkv.cli.past.differences import Kind
 from sharedlogkv.cli.plans.allowance import Allowance
 from sharedlogkv.cli.plans.conflicts import Conflict
+from sharedlogkv.cli.plans.lock import PlanLock
 from sharedlogkv.cli.plans.plan import LEASE_REASONS, Plan
 from sharedlogkv.cli.plans.question import require_consent
 from sharedlogkv.cli.plans.receipt import Receipt
@@ -36,10 +35,12 @@ def format_undo(arguments: PlanArguments, scope: Scope, *options: str) -> str:
 
 
 class Execution:
-    """Takes the plans of one command to the store. Call `show` and `carry_out` for each plan, and then `report`.
+    """Takes a plan to the store. Call `show`, `carry_out` and `report`.
 
     Args:
         store: the store.
+        plan: the plan.
+        lock: see `Writer`.
         scope: the keys that the command has named.
         arguments: the command's arguments.
         allowance: what the store accepts.
@@ -47,21 +48,28 @@ class Execution:
     """
 
     def __init__(
-        self, store: Store, scope: Scope, arguments: PlanArguments, allowance: Allowance, *, is_secret: bool = False
+        self,
+        store: Store,
+        plan: Plan,
+        lock: PlanLock,
+        scope: Scope,
+        arguments: PlanArguments,
+        allowance: Allowance,
+        *,
+        is_secret: bool = False,
     ) -> None:
-        self._store = store
+        self._plan = plan
         self._scope = scope
         self._arguments = arguments
         self._allowance = allowance
         self._hides_values = is_secret or arguments.keys_only
         self._receipt = Receipt(store)
-        self._plans: list[Plan] = []
+        self._writer = Writer(store, plan, self._receipt, lock, limit_bytes=allowance.value_limit_bytes)
         self._conflict: Conflict | None = None
 
-    def show(self, plan: Plan, title: str, *, if_empty: str, warning: str | None = None) -> None:
+    def show(self, title: str, *, if_empty: str, warning: str | None = None) -> None:
         """Print the plan, or the line `if_empty`. With `--output json`, standard error gets the lines."""
-        self._plans.append(plan)
-        self._writer = Writer(self._store, plan, self._receipt, limit_bytes=self._allowance.value_limit_bytes)
+        plan = self._plan
         lines: Iterable[str] = [if_empty]
         if plan or plan.left_out:
             rows = plan.format_lines(with_all_creations=self._arguments.dry_run, with_values=not self._hides_values)
@@ -77,24 +85,20 @@ class Execution:
 
     async def carry_out(
         self, *, repetition: str = "repeat it", stops_early: bool = False, is_input_used: bool = False
-    ) -> bool:
+    ) -> None:
         """Ask, and write the plan. A dry run only notes why it would be refused.
 
         Args:
             repetition: how to finish the command after an interruption.
             stops_early: see `Writer.write`.
             is_input_used: see `require_consent`.
-
-        Returns:
-            True if the plan was one transaction, and has landed beside a conflicting write.
         """
-        plan, arguments, receipt = self._plans[-1], self._arguments, self._receipt
-        self._conflict = None
+        plan, arguments, receipt = self._plan, self._arguments, self._receipt
         obstacle = self._allowance.find_obstacle(plan, arguments.max_deletions) if plan else None
         if arguments.dry_run and obstacle is not None:
             streams.note(f"this plan could not be carried out: {obstacle}")
         if arguments.dry_run or not plan:
-            return False
+            return
         if obstacle is not None:
             raise CommandFailed(f"{self._describe_stop(repetition)}: {obstacle}", obstacle.status)
         if not arguments.yes:
@@ -112,7 +116,6 @@ class Execution:
             finally:
                 streams.note(self._describe_stop(repetition))
             raise
-        return self._conflict is not None and self._writer.is_atomic
 
     def _describe_stop(self, repetition: str) -> str:
         if not self._receipt.revisions and not self._receipt.in_doubt:
@@ -122,11 +125,11 @@ class Execution:
             text += f", or take it back with `{way_back}`"
         if keys := sum(self._receipt.in_doubt.values()):
             text += f"; the write of {format_count(keys, 'key')} got no answer"
-            text += f", so look for its revision with `history --from {self._plans[0].revision}`"
+            text += f", so look for its revision with `history --from {self._plan.revision}`"
         return text
 
     def _format_way_back(self) -> str | None:
-        options = ["--with-leases"] if any(plan.moves_leases for plan in self._plans) else []
+        options = ["--with-leases"] if self._plan.moves_leases else []
         options += ["--keys-only"] if self._hides_values else []
         revisions = format_revisions(join_revisions(self._receipt.revisions))
         return format_undo(self._arguments, self._scope, *options, "--revision", revisions) if revisions else None
@@ -142,31 +145,30 @@ class Execution:
         Raises:
             CommandFailed: not all was done.
         """
-        first, receipt = self._plans[0], self._receipt
+        plan, receipt = self._plan, self._receipt
         if self._arguments.output == "json":
             streams.write_json({**members, **self._build_json()})
-        elif first and not self._arguments.dry_run:
+        elif plan and not self._arguments.dry_run:
             written = format_count(sum(receipt.revisions.values()), "key")
-            lines = [f"Wrote {written}. Before that, the revision was {first.revision}."]
+            lines = [f"Wrote {written}. Before that, the revision was {plan.revision}."]
             if done := receipt.done_by_others:
                 lines.insert(0, f"Somebody else has written {format_count(done, 'key')} of the plan meanwhile.")
             streams.write_lines([*lines, f"To take it back: {self._format_way_back()}"] if receipt.revisions else lines)
         if self._conflict is not None:
             message = f"the keys are not as planned, because {self._conflict}; repeat the command, or take it back"
             raise CommandFailed(message, ExitStatus.CONDITION_FAILED)
-        if (count := self._plans[-1].left_out.total()) and not self._arguments.dry_run:
+        if (count := plan.left_out.total()) and not self._arguments.dry_run:
             message = f"left out {format_count(count, 'key')}; the lines above name the reasons"
             if receipt.skipped or withheld:
                 raise CommandFailed(message, ExitStatus.CONDITION_FAILED)
             streams.note(f"warning: {message}")
 
     def _build_json(self) -> dict[str, object]:
-        plan, receipt = self._plans[-1], self._receipt
-        counts = sum((each.counts for each in self._plans), collections.Counter[Kind]())
+        plan, receipt = self._plan, self._receipt
         return {
-            "planRevision": self._plans[0].revision,
+            "planRevision": plan.revision,
             "revision": max(receipt.revisions, default=None),
-            "planned": {kind: counts[kind] for kind in ("created", "changed", "deleted")},
+            "planned": {kind: plan.counts[kind] for kind in ("created", "changed", "deleted")},
             "atomic": self._writer.is_atomic and len(receipt.revisions) <= 1,
             "written": sum(receipt.revisions.values()),
             "skipped": receipt.skipped,

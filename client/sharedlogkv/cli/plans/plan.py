@@ -150,7 +150,7 @@ def _unpack(row: _Write) -> Difference:
 
 
 class _Spool(Generic[_Row]):
-    """A list in a temporary file. Only one iteration may be under way, and no row may be added meanwhile."""
+    """A list in a temporary file. Each iteration has its own position."""
 
     def __init__(self) -> None:
         self._file: IO[bytes] | None = None
@@ -175,9 +175,11 @@ class _Spool(Generic[_Row]):
             self._file.seek(0)  # also writes the buffer
         except OSError as error:
             raise _build_file_error(error) from error
-        self._is_at_end = False
+        position = 0
         for _ in range(self._length):
-            yield pickle.load(self._file)
+            self._file.seek(position)
+            row, position, self._is_at_end = pickle.load(self._file), self._file.tell(), False
+            yield row
 
     def close(self) -> None:
         if self._file is not None:

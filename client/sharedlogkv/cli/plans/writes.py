@@ -14,7 +14,8 @@ from typing import Final
 from sharedlogkv.cli.excerpts import format_visibly
 from sharedlogkv.cli.past.differences import Difference, Kind
 from sharedlogkv.cli.past.reading import open_past
-from sharedlogkv.cli.plans.conflicts import Conflict, require_as_planned
+from sharedlogkv.cli.plans.conflicts import Conflict, find_changed
+from sharedlogkv.cli.plans.lock import PlanLock
 from sharedlogkv.cli.plans.plan import Plan, Reason
 from sharedlogkv.cli.plans.receipt import Receipt
 from sharedlogkv.cli.terminal import streams
@@ -46,22 +47,27 @@ class Writer:
         store: the store.
         plan: the plan. Keys that the store refuses for their own sake join its left-out keys.
         receipt: gets the outcome of each write.
+        lock: is taken before the first write, unless the plan was made under it.
         limit_bytes: the size limit of a transaction.
 
     Attributes:
         is_atomic: True if the whole plan fits one transaction.
     """
 
-    def __init__(self, store: Store, plan: Plan, receipt: Receipt, *, limit_bytes: int | None) -> None:
+    def __init__(self, store: Store, plan: Plan, receipt: Receipt, lock: PlanLock, *, limit_bytes: int | None) -> None:
         self._store = store
         self._plan = plan
         self._receipt = receipt
+        self._put_count = 0
+        self._lock = lock
+        self._lock_id: str | None = None  # of the lock under which the plan was checked
+        self._relocking = asyncio.Lock()
         self._limit_bytes = limit_bytes or DEFAULT_LIMIT_BYTES
         self._advance: Callable[[int], None] = lambda _: None
         self.is_atomic = len(plan) == 1 or len(self._take_fitting(plan)) == len(plan)
 
     async def write(self, *, stops_early: bool, has_waited: bool) -> None:
-        """Write the plan, and check that the store had the wanted state after the last write.
+        """Write the plan under its lock. Warn if the store had another state than the wanted one after the last write.
 
         Args:
             stops_early: a known conflict prevents the first write, and the deletions. Otherwise all keys that have not
@@ -69,32 +75,62 @@ class Writer:
             has_waited: the user has been asked since the plan was made.
 
         Raises:
-            Conflict: the wanted state is not reached, for another cause than the keys that were left out.
+            Conflict: the plan has stopped, because the store is no longer as it has seen it.
         """
         receipt = self._receipt
-        if stops_early and has_waited:
-            await self._check(pending=self._plan.counts)
+        if self._lock.id is None:
+            await self._lock.take(self._plan.scope)
+        await self._check_under_lock(is_asked_for=stops_early and has_waited)
         if stops_early and self.is_atomic:
             await self._write_all_or_nothing()
         else:
             with show_phase("writing", len(self._plan)) as self._advance:
                 await self._write_in_parts(stops_early=stops_early)
         completed_at = None if receipt.done_by_others else max(receipt.revisions, default=None)
-        if not receipt.skipped and (keys := await self._check(at=completed_at)):
+        if not receipt.skipped and (keys := await self._find_changed(at=completed_at)):
             kept = f"{format_count(len(keys), 'key')} since the plan, such as '{format_visibly(keys[0])}'"
-            streams.note(f"warning: a client that is still writing has put {kept}; its values stay")
+            streams.note(f"warning: another client has changed {kept}; its changes stay")
 
-    async def _check(self, *, pending: Collection[Kind] = (), at: int | None = None) -> list[bytes]:
-        """Apply `require_as_planned` to the present or a revision, if another client has written since the plan."""
+    async def _check_under_lock(self, *, is_asked_for: bool = False) -> None:
+        """Check the plan again if another plan may have written since, or if `is_asked_for`.
+
+        A new key is no conflict if it is known to come from an application. It counts as later than the plan.
+        """
+        last_revision = self._lock.last_plan_revision
+        has_rival = last_revision is not None and last_revision > max([self._plan.revision, *self._receipt.revisions])
+        if has_rival or is_asked_for:
+            await self._check(self._plan.counts, with_new_keys=has_rival or last_revision is None)
+            await self._check_own_puts()
+        self._lock_id = self._lock.granted_id
+
+    async def _check_own_puts(self) -> None:
+        """Raise `Conflict` if a confirmed put is gone. To `_check`, a creation that was deleted looks pending."""
+        revisions, put_count = set(self._receipt.revisions), self._put_count
+        if put_count:
+            with open_past(self._store, self._plan.scope) as past:
+                async for _, item in await past.read_state():
+                    put_count -= item.get("version") in revisions
+        if put_count > 0:
+            raise Conflict(None)
+
+    async def _check(self, pending: Collection[Kind], *, with_new_keys: bool) -> None:
+        if keys := await self._find_changed(pending, with_new_keys=with_new_keys):
+            raise Conflict(keys[0])
+
+    async def _find_changed(
+        self, pending: Collection[Kind] = (), *, with_new_keys: bool = True, at: int | None = None
+    ) -> list[bytes]:
+        """Apply `find_changed` to the present or a revision, if another client has written since the plan."""
         revision_if_alone = self._plan.revision + sum(each > self._plan.revision for each in self._receipt.revisions)
         with open_past(self._store, self._plan.scope) as past:
             if at == revision_if_alone or (state := await past.read_state(at)).revision == revision_if_alone:
                 return []
-            return await require_as_planned(self._store, state, self._plan, pending)
+            return await find_changed(state, self._plan, pending, with_new_keys=with_new_keys)
 
     async def _write_all_or_nothing(self) -> None:
-        """Send one transaction. As many kept keys as fit become conditions."""
-        rows = self._take_fitting(itertools.chain(self._plan, self._plan.read_kept())) or list(self._plan)
+        """Send one transaction. Without a lock, as many kept keys as fit become conditions."""
+        kept = () if self._lock_id else self._plan.read_kept()
+        rows = self._take_fitting(itertools.chain(self._plan, kept)) or list(self._plan)
         while not all(map(_is_done, rows)):
             with contextlib.suppress(ConditionFailed):
                 await self._send(rows)
@@ -102,7 +138,8 @@ class Writer:
             rows, changed = await self._read_again(rows)
             if changed:
                 raise Conflict(changed[0])
-            await self._check(pending=self._plan.counts)
+            if not self._lock_id:
+                await self._check(self._plan.counts, with_new_keys=True)
 
     async def _write_in_parts(self, *, stops_early: bool) -> None:
         """Write first and delete last, so that a reader always finds all old keys or all new keys."""
@@ -118,7 +155,8 @@ class Writer:
                 if self._receipt.skipped:
                     streams.note("no key is deleted, because not all new values were written")
                     return
-                await self._check(pending={"deleted", *postponed.counts})
+                if not self._lock_id:
+                    await self._check({"deleted", *postponed.counts}, with_new_keys=False)
             if postponed:
                 await self._exchange(postponed, deletions)
         await self._write_in_rounds(deletions)
@@ -230,8 +268,23 @@ class Writer:
             write = PreparedWrite.of_item(first.before, first.after, first.ttl_seconds)
         else:
             write = PreparedWrite.of_transaction([*map(_build_condition, rows)], operations)
-        await self._receipt.send(write, len(operations))
+        lock_id = self._lock_id
+        if lock_id:
+            write.require_lock(lock_id)
+        try:
+            await self._receipt.send(write, len(operations))
+        except ConditionFailed:
+            await self._replace_ended_lock(lock_id)
+            raise
+        self._put_count += sum(isinstance(each, Put) for each in operations)
         self._advance(len(operations))
+
+    async def _replace_ended_lock(self, lock_id: str | None) -> None:
+        """If a lock has expired, or has ended with its leader, take another and check the plan again."""
+        async with self._relocking:
+            if lock_id == self._lock_id and await self._lock.has_ended(lock_id):
+                await self._lock.take(self._plan.scope)
+                await self._check_under_lock(is_asked_for=self._lock.granted_id is None)
 
     def _leave_out(self, key: bytes, reason: Reason, detail: str = "") -> None:
         self._plan.leave_out(key, reason)

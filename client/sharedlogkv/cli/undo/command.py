@@ -3,9 +3,12 @@
 It never overwrites a change that is later than its plan. So it is safe to interrupt.
 """
 
+import contextlib
+
 from sharedlogkv.cli.options.plans import UndoArguments
 from sharedlogkv.cli.plans.allowance import Allowance
 from sharedlogkv.cli.plans.execution import Execution
+from sharedlogkv.cli.plans.lock import PlanLock
 from sharedlogkv.cli.plans.plan import Plan, Reason
 from sharedlogkv.cli.reads import widen_folder
 from sharedlogkv.cli.scope import Scope
@@ -21,10 +24,13 @@ async def undo(store: Store, arguments: UndoArguments) -> None:
     if arguments.to is not None or arguments.revision is not None:  # only one key has a last change
         scope = await widen_folder(store, scope)
     fill = plan_revision if arguments.to is None else plan_return if arguments.user is None else plan_user
-    with Plan() as plan:
+    async with contextlib.AsyncExitStack() as stack:
+        plan, lock = stack.enter_context(Plan()), await stack.enter_async_context(PlanLock(store))
+        if arguments.yes and fill is plan_return:  # the other plans know their keys only afterwards
+            await lock.take(scope)
         outline = await fill(plan, store, scope, arguments)
-        execution = Execution(store, scope, arguments, await Allowance.ask(store))
-        execution.show(plan, outline.title, if_empty=outline.if_empty, warning=outline.warning)
+        execution = Execution(store, plan, lock, scope, arguments, await Allowance.ask(store))
+        execution.show(outline.title, if_empty=outline.if_empty, warning=outline.warning)
         if spread := scope.describe_spread(write.key for write in plan):
             streams.note(f"warning: {spread}")
         if outline.refusal is not None and plan and not arguments.dry_run:

@@ -59,6 +59,7 @@ from sharedlogkv_replica.core.writes.account_planner import plan_account_change
 from sharedlogkv_replica.core.writes.branch_planner import BranchPlanner
 from sharedlogkv_replica.core.writes.branches import Branch, Item, StepResult
 from sharedlogkv_replica.core.writes.draft import Draft
+from sharedlogkv_replica.core.writes.plan_locks import PlanLocks
 from sharedlogkv_replica.core.writes.record_writer import RecordWriter
 from sharedlogkv_replica.core.writes.restore_planner import RESTORING, RestorePlanner
 from sharedlogkv_replica.core.writes.restores import BeginRestore, FinishRestore, LoadBackup, RestoreStep
@@ -75,6 +76,7 @@ from sharedlogkv_replica.core.writes.transactions import (
     KeepLeaseAlive,
     LeaseOperation,
     LeaseState,
+    LockResult,
     Operation,
     OperationResult,
     Put,
@@ -139,6 +141,7 @@ class BatchPlanner:
         compact_revision: revision of the last `Compact` in the log; 0 if there is none.
         restore: the newest record about a restore; None if there is none.
         accounts: the users and roles of the map; None if there are none.
+        plan_locks: the locks of the term; None without a leader.
         records_users: False if the records name no user.
         record_growth_bytes: see `Draft`.
 
@@ -159,6 +162,7 @@ class BatchPlanner:
         compact_revision: int = 0,
         restore: Restore | None = None,
         accounts: Accounts | None = None,
+        plan_locks: PlanLocks | None = None,
         records_users: bool = True,
         record_growth_bytes: int = 0,
     ) -> None:
@@ -175,6 +179,7 @@ class BatchPlanner:
         )
         self._past_views = past_views
         self._restore = restore
+        self._plan_locks = plan_locks
         self.entries: Final = self._draft.entries
         self.revision = self._map_revision = revision or Revision(0)
         self.has_leader = revision is not None
@@ -226,6 +231,12 @@ class BatchPlanner:
             self._accounts.require_current(transaction.user, transaction.auth_revision)
         if draft.scanned_keys + draft.scanned_changes >= BATCH_SCAN_KEYS:
             return None
+        lock, locks = transaction.lock, self._plan_locks
+        if lock is not None and locks is not None:
+            is_held = locks.apply(transaction.user, lock, self._now)
+            if not is_held or not (transaction.then or transaction.conditions):
+                last_revision = locks.find_last_revision(lock.ranges) if is_held and lock.ranges else 0
+                return LockResult(self.revision, is_held, last_plan_revision=last_revision)
         request_bytes = 0 if request is None else request_bound_bytes(request)
         records_before, size_before = len(draft.entries), draft.size_bytes
         self._writer.begin(self.revision, request_bytes, transaction.user)
@@ -272,6 +283,8 @@ class BatchPlanner:
             draft.leave_out_users(room_bytes + ORIGIN_LIMIT_BYTES)
         if draft.has_changed_keys:
             self.revision = Revision(self.revision + 1)
+            if lock is not None and locks is not None:
+                locks.note_write(transaction.user, lock, self.revision)
         elif type(first) is RaiseRevision:
             self.revision = Revision(max(self.revision, first.revision))
         if request is not None:

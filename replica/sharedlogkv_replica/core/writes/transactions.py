@@ -159,6 +159,14 @@ class RequestId(msgspec.Struct, frozen=True, array_like=True, gc=False):
     fingerprint: str
 
 
+class LockRequest(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """Names the lock of a plan (`core/writes/plan_locks.py`). It takes the lock if it has `ranges`."""
+
+    id: str
+    ranges: tuple[tuple[bytes, bytes | None], ...] | None = None
+    releases: bool = False
+
+
 class Transaction(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Everything that one request changes. All changes get the same revision.
 
@@ -172,6 +180,7 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True, gc=False):
         auth_revision: `Caller.auth_revision`. Unless it is 0, the leader checks that the caller still has its rights.
         writable: the encoded `KeyRanges` that a user of the access file may write, if the transaction uses a lease.
             The leader's own copy of this file may be older. Earlier releases neither send nor read the field.
+        lock: the transaction runs only while this lock is held. A leader of an earlier release ignores it.
     """
 
     then: tuple[Operation, ...]
@@ -182,6 +191,7 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True, gc=False):
     is_admin: bool = False
     auth_revision: int = 0
     writable: bytes = b""
+    lock: LockRequest | None = None
 
 
 class LeaseState(msgspec.Struct, frozen=True, gc=False):
@@ -223,7 +233,13 @@ class BranchResult(TransactionResult, frozen=True, array_like=True, gc=False, ta
     steps: tuple[StepResult, ...] = ()
 
 
-WriteResult: TypeAlias = TransactionResult | BranchResult | RequestMismatch
+class LockResult(TransactionResult, frozen=True, array_like=True, gc=False, tag=4):
+    """Answers a transaction whose lock is not held, or that has only a lock. See `PlanLocks.find_last_revision`."""
+
+    last_plan_revision: int = 0
+
+
+WriteResult: TypeAlias = TransactionResult | BranchResult | LockResult | RequestMismatch
 
 
 def is_read_only(transaction: Transaction) -> bool:

@@ -41,6 +41,7 @@ from sharedlogkv_replica.core.lost_revisions import FILL_LIMIT_OFFSETS
 from sharedlogkv_replica.core.records import BARRIER, Entry, Offset, Revision
 from sharedlogkv_replica.core.writes.batch_planner import BatchPlanner
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
+from sharedlogkv_replica.core.writes.plan_locks import PlanLocks
 from sharedlogkv_replica.replication.commit.digest_writer import DigestWriter
 from sharedlogkv_replica.replication.commit.in_doubt import SentBatch
 from sharedlogkv_replica.replication.commit.recovery_writer import RecoveryWriter
@@ -91,6 +92,7 @@ class BatchBuilder:
         self.barrier_entry = BARRIER
         self.digest_writer = DigestWriter(state, window)
         self._recovery_writer = RecoveryWriter(state, queue)
+        self._plan_locks: PlanLocks | None = None
         self._batch_number = 0
         self._producer_id = -1  # of the last claim
         self._next_rewrite_at = clock.monotonic()
@@ -105,6 +107,7 @@ class BatchBuilder:
     def note_claim(self, offset: Offset, producer_id: int) -> None:
         """Note that a claim was acknowledged at `offset`. The following batches belong to its term."""
         self.committed_offset, self._producer_id, self._batch_number = offset, producer_id, 0
+        self._plan_locks = None
         self._next_summary_at = clock.monotonic() + FIRST_SUMMARY_SECONDS
         self._recovery_writer = RecoveryWriter(self._state, self._queue)
 
@@ -176,6 +179,8 @@ class BatchBuilder:
             revision = self.committed_revision if self.is_map_behind else state.parts.revisions.revision
             if ownership is not None and state.ownership.current is not None:
                 revision = first_revision_after_take_over(revision, now_us=clock.unix_us())
+            if self._plan_locks is None and not self.is_map_behind:
+                self._plan_locks = PlanLocks(revision)
         return BatchPlanner(
             state.store,
             revision=revision,
@@ -185,6 +190,7 @@ class BatchBuilder:
             compact_revision=state.parts.compact_revision,
             restore=state.parts.restore,
             accounts=state.accounts,
+            plan_locks=self._plan_locks,
             records_users=self._records_users,
             record_growth_bytes=self._queue.record_growth_bytes,
         )

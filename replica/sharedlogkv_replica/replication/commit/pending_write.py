@@ -36,6 +36,9 @@ def transaction_bound_bytes(transaction: Transaction) -> int:
     size_bytes = _PART_BYTES + 4 * len(transaction.user)  # UTF-8 has at most four bytes a character
     size_bytes += _operations_bound_bytes(transaction.then) + _operations_bound_bytes(transaction.otherwise)
     size_bytes += len(transaction.writable)
+    if transaction.lock is not None:
+        ranges = transaction.lock.ranges or ()
+        size_bytes += _PART_BYTES + sum([_PART_BYTES + len(start) + len(end or b"") for start, end in ranges])
     conditions, request = transaction.conditions, transaction.request
     for condition in conditions:
         size_bytes += _PART_BYTES + len(condition.key) + len(condition.value or b"")
