@@ -43,7 +43,7 @@ async def change_leased_keys(store):
 
 
 @for_each([RELEASE_0_2], slow=[RELEASE_0_2])
-def test_an_undo_treats_leases_and_empty_states_as_the_release_did(release):
+def test_an_undo_treats_leases_and_empty_states_as_the_release_did_but_leaves_released_keys_free(release):
     def run_released(words, _):
         return subprocess.run([*release.replica_program()[:-1], "sharedlogkv.cli", *words], check=False).returncode
 
@@ -56,4 +56,6 @@ def test_an_undo_treats_leases_and_empty_states_as_the_release_did(release):
     with serving(release) as url:
         released = undo(run_released)
         assert ([status for status, _ in released], released[0][1]["live-absent"]) == ([0, 0], b"0")
+        for _, values in released:
+            del values["live-absent"], values["other-absent"], values["live-ended"], values["other-ended"]
         assert undo(run) == released
