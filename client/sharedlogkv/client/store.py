@@ -209,6 +209,7 @@ class Store:
         max_lag_seconds: float | None = None,
         revision: int | None = None,
         metadata: bool = False,
+        accept_doubt: bool = False,
     ) -> Item | None:
         """Return the item of a key, or None if the key does not exist.
 
@@ -218,16 +219,25 @@ class Store:
             max_lag_seconds: the bound of `consistency="bounded"`.
             revision: read the state at this past revision. Raises `HistoryGone` if it is too old.
             metadata: fill in `Item.time` and `Item.user`, as lists and watches always do. This makes the read slower.
+            accept_doubt: read `revision` even if Kafka has lost keys that it may have had, and only log a warning.
         """
         key, query = checks.key("key", key), _build_read_query(consistency, max_lag_seconds, revision)
         try:
-            request = Request("GET", _key_path(key), {**query, "metadata": "true"} if metadata else query)
-            answer = await self._transport.call(request)
+            query = {**query, "metadata": "true" if metadata else None}
+            answer = await self._transport.call(
+                Request("GET", _key_path(key), query, _build_doubt_headers(accept_doubt))
+            )
         except Refused as error:
             if error.code == "key-not-found":
                 return None
             if metadata and error.code == "bad-request":  # an earlier release does not know the parameter
-                return await self.get(key, consistency=consistency, max_lag_seconds=max_lag_seconds, revision=revision)
+                return await self.get(
+                    key,
+                    consistency=consistency,
+                    max_lag_seconds=max_lag_seconds,
+                    revision=revision,
+                    accept_doubt=accept_doubt,
+                )
             raise
         time, user = answer.headers.get("SLKV-Time"), answer.headers.get("SLKV-User")
         return Item(
@@ -313,6 +323,7 @@ class Store:
         consistency: Consistency | None = None,
         max_lag_seconds: float | None = None,
         revision: int | None = None,
+        accept_doubt: bool = False,
     ) -> Snapshot:
         """Return the items of a range at one revision, from as many pages as needed.
 
@@ -324,6 +335,7 @@ class Store:
             consistency: as for `get`.
             max_lag_seconds: as for `get`.
             revision: as for `get`.
+            accept_doubt: as for `get`.
         """
         limit = checks.optional(checks.integer, "limit", limit)
         query = {
@@ -333,16 +345,19 @@ class Store:
         }
         for _ in range(LIST_ATTEMPTS - 1 if revision is None else 0):
             try:
-                return await self._read_pages(query, limit)
+                return await self._read_pages(query, limit, accept_doubt=accept_doubt)
             except HistoryGone:
                 continue
-        return await self._read_pages(query, limit)
+        return await self._read_pages(query, limit, accept_doubt=accept_doubt)
 
-    async def _read_pages(self, query: Mapping[str, str | bytes | int | None], limit: int | None) -> Snapshot:
+    async def _read_pages(
+        self, query: Mapping[str, str | bytes | int | None], limit: int | None, *, accept_doubt: bool
+    ) -> Snapshot:
         items: list[Item] = []
+        headers = _build_doubt_headers(accept_doubt)
         cursor = access_filter = None
         while True:
-            answer = await self._transport.call(Request("GET", "/v1/kv", {**query, "cursor": cursor}))
+            answer = await self._transport.call(Request("GET", "/v1/kv", {**query, "cursor": cursor}, headers))
             if cursor is not None and answer.headers.get("SLKV-Filter") != access_filter:
                 raise Unavailable("the rules for the listed keys changed between two pages; list again")
             page, access_filter = answer.json(), answer.headers.get("SLKV-Filter")
@@ -531,6 +546,10 @@ def _build_range_query(prefix: object, start: object, end: object) -> Query:
         "start": checks.optional(checks.prefix, "start", start),
         "end": checks.optional(checks.prefix, "end", end),
     }
+
+
+def _build_doubt_headers(is_accepted: bool) -> dict[str, str]:
+    return {"SLKV-Accept-Doubt": "true"} if is_accepted else {}
 
 
 def _build_read_query(consistency: Consistency | None, max_lag_seconds: float | None, revision: int | None) -> Query:

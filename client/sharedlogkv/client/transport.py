@@ -15,7 +15,7 @@ import aiohttp
 from yarl import URL
 
 from sharedlogkv.client.connector import complete_tls
-from sharedlogkv.client.errors import OutcomeUnknown, Refused, StoreError, Unavailable, build_error
+from sharedlogkv.client.errors import HistoryGone, OutcomeUnknown, Refused, StoreError, Unavailable, build_error
 from sharedlogkv.client.messages import Answer, OpenBody, Request
 from sharedlogkv.client.model import parse_token
 from sharedlogkv.client.pool import Channel, Pool
@@ -243,7 +243,7 @@ class Transport:
                 )
                 attempt.has_header = True
                 try:
-                    self._read_state(response, url, needs_token=request.answer_has_token)
+                    self._read_state(response, url, request)
                     if response.status >= 300:
                         raise await _read_error(response)
                     return response, await (_read_first_line(response) if is_stream else response.read())
@@ -261,12 +261,14 @@ class Transport:
         except (aiohttp.ClientError, OSError) as cause:
             raise OutcomeUnknown(f"no answer from {url}: {str(cause) or 'timeout'}") from cause
 
-    def _read_state(self, response: aiohttp.ClientResponse, url: str, *, needs_token: bool) -> None:
+    def _read_state(self, response: aiohttp.ClientResponse, url: str, request: Request) -> None:
         if "SLKV-Token" in response.headers:
             self.observe(response.headers["SLKV-Token"])
-        elif response.status < 300 and needs_token:  # for example the login page of a proxy
+        elif response.status < 300 and request.answer_has_token:  # for example the login page of a proxy
             raise OutcomeUnknown(f"the answer of {url} has no SLKV-Token; check the URL and any proxy")
         if doubt := response.headers.get("SLKV-Doubt"):
+            if "SLKV-Accept-Doubt" not in request.headers:  # a replica of 0.4.0 answers without being asked
+                raise HistoryGone(f"history-gone: this past state may lack keys: {doubt}")
             logger.warning(DOUBT_MESSAGE, doubt)
         if (lag_ms := response.headers.get("SLKV-Lag-Ms", "")).isdecimal():
             self.lag_seconds = int(lag_ms) / 1000

@@ -21,12 +21,12 @@ _RESPONSE_HEADERS: Final = (
     b"Access-Control-Allow-Credentials: true\r\n"
     b"Access-Control-Expose-Headers: "
     b"ETag, Idempotency-Replayed, Location, Retry-After, "
-    b"SLKV-Filter, SLKV-Lag-Ms, SLKV-Lease, SLKV-Time, SLKV-Token, SLKV-User, WWW-Authenticate\r\n"
+    b"SLKV-Doubt, SLKV-Filter, SLKV-Lag-Ms, SLKV-Lease, SLKV-Time, SLKV-Token, SLKV-User, WWW-Authenticate\r\n"
 )
 _PREFLIGHT_HEADERS: Final = (
     b"Access-Control-Allow-Methods: %b\r\n"
-    b"Access-Control-Allow-Headers: Authorization, Content-Type, "
-    b"Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, SLKV-Resumes, SLKV-Token\r\n"
+    b"Access-Control-Allow-Headers: Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, "
+    b"Last-Event-ID, SLKV-Accept-Doubt, SLKV-Resumes, SLKV-Token\r\n"
     b"Access-Control-Max-Age: 600\r\n"
 )
 

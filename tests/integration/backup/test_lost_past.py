@@ -12,6 +12,7 @@ import aiohttp
 import pytest
 
 from sharedlogkv.cli.errors import ExitStatus
+from sharedlogkv.client import HistoryGone, Store
 from sharedlogkv_replica.core.control_records import LossReport, encode_control_record
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.http_api import read_options
@@ -146,7 +147,7 @@ def test_no_undo_deletes_a_lost_key_that_was_written_again(start_store, slkv):
             assert b"compacted" in answer.read()
 
 
-def test_a_backup_that_may_lack_keys_replaces_no_file(start_store, slkv, tmp_path):
+def test_a_backup_that_may_lack_keys_needs_an_option_and_keeps_the_file_that_it_replaces(start_store, slkv, tmp_path):
     (url, service), path = start_store(history_bytes=1), tmp_path / "backup"
     slkv(url, "del", "gone", "--if-version", put(url, "gone", "1"))
     cut, revision = service.broker.end, put(url, "a", "1")
@@ -155,7 +156,8 @@ def test_a_backup_that_may_lack_keys_replaces_no_file(start_store, slkv, tmp_pat
     replaced = path.read_bytes()
     service.broker.delete_before(cut)
     assert slkv(url, "backup", path, "--at", revision).status == ExitStatus.HISTORY_GONE
-    assert path.read_bytes() == replaced
+    assert slkv(url, "backup", path, "--at", revision, "--accept-doubt", "-o", "json").json()["revision"] == revision
+    assert replaced in [each.read_bytes() for each in tmp_path.iterdir()]
 
 
 def test_a_backup_has_the_keys_that_only_the_replica_still_has(start_store, slkv, tmp_path):
@@ -181,7 +183,7 @@ async def test_a_beginning_that_is_lost_during_the_scan_is_named(write_mode, mon
 
 @pytest.mark.asyncio
 @pytest.mark.parametrize("write_mode", WriteMode)
-async def test_after_an_accepted_loss_the_past_begins_with_the_replica(write_mode):
+async def test_after_an_accepted_loss_the_past_begins_with_the_replica(write_mode, monkeypatch):
     async with serving(write_mode=write_mode) as old:
         await write(old, "pear")
         cut, _ = old.broker.end, await write(old, "apple")
@@ -203,11 +205,22 @@ async def test_after_an_accepted_loss_the_past_begins_with_the_replica(write_mod
                 assert answer.problem == "history-gone"
         assert (await new.ask("GET", f"/v1/backup/keys?revision={revision}")).problem == "history-gone"
         assert (await new.ask("GET", f"/v1/kv/plum?revision={revision}")).header("SLKV-Doubt") is None
-        take_moment()
+        doubted, _ = revision, take_moment()
         revision, moment = await write(new, "pear", b"2"), take_moment()
         await write(new, "fig")
         for point in (revision, moment):
             assert await read_past(new, point) == {"apple": "1", "plum": "1", "quince": "1", "pear": "2"}
+        if write_mode is WriteMode.LEADER:
+            monkeypatch.setattr(read_options, "accepts_doubt", lambda _: True)  # as in 0.4.0
+            await check_client_at(new, doubted)
+
+
+async def check_client_at(service, revision):
+    async with Store(f"http://{LOOPBACK}:{service.server.port}") as store:
+        for read in (store.get, store.list):
+            with pytest.raises(HistoryGone):
+                await read("pear", revision=revision)
+            assert not await read("pear", revision=revision, accept_doubt=True)
 
 
 @pytest.mark.asyncio

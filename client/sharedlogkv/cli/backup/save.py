@@ -55,7 +55,9 @@ async def save_backup(store: Store, arguments: BackupArguments) -> None:
     header = _build_header(present, keys, now=datetime.now(UTC), is_past=arguments.at is not None)
     if folder is not None and header.store != NO_STORE:
         header = await _place_in_folder(source, folder, header, is_latest=present.consistency is not None)
-    with open_past(store, ALL_KEYS, accepts_doubt=arguments.at is not None) as past:
+    with open_past(
+        store, ALL_KEYS, accepts_doubt=arguments.at is not None, accepts_loss=arguments.accept_doubt
+    ) as past:
         at = arguments.at
         state = State(past.sources, header.revision) if at is None else await past.read_logged_state(at)
         if state.is_before_beginning and "SLKV_CLONE" in os.environ:  # The operator would serve the empty store.

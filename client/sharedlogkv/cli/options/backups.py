@@ -8,6 +8,7 @@ from typing import Any, Final, Literal
 from sharedlogkv.cli import argument_types as types
 from sharedlogkv.cli.options.age import AgeArguments, add_identities, add_recipients
 from sharedlogkv.cli.options.command import Command, Parser, UsageError
+from sharedlogkv.cli.options.reads import add_accept_doubt
 from sharedlogkv.cli.options.scopes import POINT, POINT_FORMS
 from sharedlogkv.cli.points import Point
 from sharedlogkv.cli.records import Arguments, Handler, Needs
@@ -22,6 +23,7 @@ _ENCRYPTION_OPTIONS: Final = {
 }
 _STORE_OPTIONS: Final = {
     "--at": "at",
+    "--accept-doubt": "accept_doubt",
     "--consistency": "consistency",
     "--keep": "keep_count",
     "--keep-for": "keep_for",
@@ -54,6 +56,7 @@ class BackupArguments(LocationArguments):
     """The arguments of `backup`."""
 
     at: Point | None
+    accept_doubt: bool
     consistency: Literal["eventual", "linearizable"] | None
     keep_count: int | None
     keep_for: types.KeepFor | None
@@ -66,6 +69,7 @@ def _add_backup(command: Parser) -> None:
     summary = _LOCATIONS + (" (default: let the operator take a backup as in spec.backup)" if command.is_plugin else "")
     add("location", metavar="TARGET", nargs="?" if command.is_plugin else None, type=types.parse_location, help=summary)
     add("--at", **POINT, help=f"save a past state: {POINT_FORMS}")
+    add_accept_doubt(command)
     summary = "`eventual` needs no Kafka: it saves the memory of the best reachable replica (default: linearizable)"
     add("--consistency", **types.one_of("eventual", "linearizable"), help=summary)
     add("--keep", dest="keep_count", metavar="N", type=types.parse_positive, help="keep the store's N newest backups")
