@@ -2,7 +2,7 @@
 
     python -m tests.support.log.kafka_broker python -m tests.upgrade.released_tests
 
-Exactly the tests in `released_tests.toml` must fail.
+Exactly the tests in `released_tests.toml` must fail. Those marked with `hangs` are not run.
 """
 
 import json
@@ -25,15 +25,20 @@ MAY_FAIL = Path(__file__).with_suffix(".toml")
 _TODAYS_FOLDERS = ("client", "operator", "replica", "server-common")
 
 
-def list_failures(release):
-    """Run the suites, and return the ids of the failed tests and of the files that could not be imported."""
+def list_failures(release, removed_names, hanging):
+    """Run the suites, and return the ids of the failed tests and of the files that could not be imported.
+
+    `removed_names` are private names that a fixture patches. They are set to None, so that its tests still run.
+    """
     with tempfile.TemporaryDirectory() as scratch:
         tree = Path(shutil.copytree(release.unpack(), Path(scratch, "tree")))
         for name in _TODAYS_FOLDERS:
             shutil.rmtree(tree / name)
             (tree / name).symlink_to(REPOSITORY / name)
+        with (tree / "tests/conftest.py").open("a") as file:
+            file.writelines(f"pytest.MonkeyPatch().setattr({name!r}, None, raising=False)\n" for name in removed_names)
         options = ("--quiet", "--continue-on-collection-errors", "-n", "3", "--dist", "loadfile")
-        command = [sys.executable, "-m", "pytest", *SUITES, *options]
+        command = [sys.executable, "-m", "pytest", *SUITES, *options, *(f"--deselect={test}" for test in hanging)]
         status = subprocess.run(command, cwd=tree, env=os.environ | {"UNCOMPILED": "1"}, check=False).returncode
         if status not in (0, 1):
             sys.exit(f"pytest has ended with status {status}")
@@ -54,11 +59,14 @@ def find_problems(failures, may_fail):
 
 def main():
     release = RELEASES[-1]
-    reasons = tomllib.loads(MAY_FAIL.read_text()).get(release.commit, [])
-    may_fail = [test for entry in reasons if entry["reason"] for test in entry["tests"]]
-    if problems := find_problems(list_failures(release), may_fail):
+    listed = tomllib.loads(MAY_FAIL.read_text()).get(release.commit, {})
+    hangs = {
+        test: "hangs" in entry for entry in listed.get("failing", []) if entry["reason"] for test in entry["tests"]
+    }
+    failures = list_failures(release, listed.get("removed_names", []), [test for test in hangs if hangs[test]])
+    if problems := find_problems(failures, [test for test in hangs if not hangs[test]]):
         sys.exit("\n".join(problems))
-    print(f"The tests of {release} pass, except for the {len(may_fail)} in {MAY_FAIL.name}.")
+    print(f"The tests of {release} pass, except for the {len(hangs)} in {MAY_FAIL.name}.")
 
 
 if __name__ == "__main__":
