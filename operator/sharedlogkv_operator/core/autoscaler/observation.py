@@ -94,8 +94,8 @@ class PodObservation:
 
     @property
     def has_unresumable_streams(self) -> bool:
-        """True if the removal of this pod may break a client for good."""
-        return self.sample is not None and bool(self.sample.unresumable_streams)
+        """True if the removal of this pod may break a client for good. That includes a Ready pod that is silent."""
+        return self.is_ready if self.sample is None else bool(self.sample.unresumable_streams)
 
 
 @dataclass(frozen=True, slots=True)

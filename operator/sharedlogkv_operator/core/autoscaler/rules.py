@@ -202,7 +202,7 @@ def _steady(snapshot: Snapshot) -> Decision:
     if full := [name for name, load in snapshot.loads.items() if load.is_refusing]:
         return hold(snapshot, Rule.CONNECTIONS, f"{full[0]} refuses connections, but other replicas have room")
     if (pod := _find_surplus(snapshot)) is not None:
-        message = f"a replica is not needed, but {pod.name} has watches whose clients may not resume them"
+        message = f"a replica is not needed, but {pod.name} may have watches that nobody would resume"
         return hold(snapshot, Rule.UNRESUMABLE_STREAMS, f"{message}; to remove it anyway, lower maxReplicas")
     # The message has no figures, so that a steady store causes no status writes.
     return hold(snapshot, Rule.STEADY, "the lag is within the target, and no scaling is due")

@@ -53,6 +53,9 @@ def evaluate(snapshot: Snapshot) -> Decision | None:
         return hold(
             snapshot, Rule.STRAGGLER, f"{finding}: it is the leader; transfer the leadership to have it replaced"
         )
+    if snapshot.loads[name].latest.unresumable_streams:
+        message = f"{finding}: its clients may not resume their watches; delete the pod to replace it anyway"
+        return hold(snapshot, Rule.STRAGGLER, message)
     replacement = Replacement(name, base=snapshot.replicas, started=now)
     begun = replace(state, suspect=None, replacement=replacement)
     return scale_to(snapshot, Rule.STRAGGLER, snapshot.replicas + 1, f"{finding}: starting a replacement", state=begun)

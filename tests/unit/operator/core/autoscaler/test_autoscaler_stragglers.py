@@ -35,6 +35,14 @@ def test_a_straggler_is_removed_after_its_replacement_is_ready() -> None:
     assert fleet.sync(10).rule is Rule.STEADY
 
 
+def test_a_straggler_with_unresumable_streams_is_left_to_a_person() -> None:
+    fleet = straggling()
+    fleet.pods["store-2"].unresumable_streams = 1
+    held = fleet.sync(20)
+    assert (held.rule, held.desired) == (Rule.STRAGGLER, 3)
+    assert held.message.endswith("delete the pod to replace it anyway")
+
+
 def test_a_straggler_with_flapping_readiness_is_replaced() -> None:
     fleet = straggling()
     slow = fleet.pods["store-2"]
