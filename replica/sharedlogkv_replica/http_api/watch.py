@@ -87,7 +87,7 @@ class WatchStream:
     @property
     def is_resumable(self) -> bool:
         """See `Stream`."""
-        return self._options.is_resumed and not self._is_first_line_due
+        return self._options.client_resumes and not self._is_first_line_due
 
     @property
     def held_bytes(self) -> int:

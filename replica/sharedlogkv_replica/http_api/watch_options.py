@@ -35,7 +35,7 @@ class WatchOptions:
         with_previous: True if each event shows the value that it has replaced.
         progress_seconds: interval of the progress lines.
         is_event_stream: True for server-sent events, False for JSON lines.
-        is_resumed: True if the client says that it resumes the watch, or is a page's `EventSource`, which always does.
+        client_resumes: True if the client says that it resumes the watch, or is an `EventSource` that has done so.
     """
 
     key_range: KeyRange
@@ -44,7 +44,7 @@ class WatchOptions:
     with_previous: bool
     progress_seconds: float
     is_event_stream: bool
-    is_resumed: bool
+    client_resumes: bool
 
 
 def parse_watch_options(request: Request, parameters: Mapping[str, bytes]) -> WatchOptions:
@@ -56,7 +56,6 @@ def parse_watch_options(request: Request, parameters: Mapping[str, bytes]) -> Wa
     """
     key_range, key = parse_selection(parameters)
     last_event_id = request.headers.get(b"last-event-id")
-    is_event_stream = b"text/event-stream" in accepted_types(request)
     return WatchOptions(
         key_range,
         key,
@@ -64,8 +63,8 @@ def parse_watch_options(request: Request, parameters: Mapping[str, bytes]) -> Wa
         _parse_start("Last-Event-ID", last_event_id) if last_event_id else _parse_start("from", parameters.get("from")),
         parse_choice(parameters, "previous", ("true", "false")) == "true",
         parse_duration(parameters, "progress", minimum_seconds=1, maximum_seconds=60) or DEFAULT_PROGRESS_SECONDS,
-        is_event_stream,
-        request.headers.get(b"slkv-resumes") == b"true" or (is_event_stream and b"origin" in request.headers),
+        b"text/event-stream" in accepted_types(request),
+        request.headers.get(b"slkv-resumes") == b"true" or bool(last_event_id),
     )
 
 

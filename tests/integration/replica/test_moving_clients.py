@@ -70,9 +70,7 @@ async def test_only_the_allowed_number_of_new_connections_is_bounced(replica, mo
     assert [(await each.ask("GET", "/v1/kv/key")).header("connection") for each in clients] == [None, "close", None]
 
 
-@pytest.mark.parametrize(
-    "headers", [{"slkv_resumes": "true"}, {"accept": "text/event-stream", "origin": "http://test"}]
-)
+@pytest.mark.parametrize("headers", [{"slkv_resumes": "true"}, {"accept": "text/event-stream", "last_event_id": "2"}])
 async def test_an_http_watch_ends_without_an_error_if_its_client_resumes_it(replica, headers):
     client = await replica.connect()
     await client.send(request("GET", "/v1/watch", **headers))
@@ -86,7 +84,7 @@ async def test_an_http_watch_ends_without_an_error_if_its_client_resumes_it(repl
 async def test_the_http_watch_of_an_unknown_client_stays_and_is_reported(replica, query):
     watch = await open_watch(await replica.connect())
     events = await replica.connect()
-    await events.send(request("GET", "/v1/watch", accept="text/event-stream"))
+    await events.send(request("GET", "/v1/watch", accept="text/event-stream", origin="http://test"))
     assert (await events.reply()).status == 200
     assert (await replica.move(query), replica.load["unresumableStreams"]) == (0, 2)
     revision = (await (await replica.connect()).ask("PUT", "/v1/kv/key", body=b"2")).revision
