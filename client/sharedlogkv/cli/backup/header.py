@@ -107,6 +107,7 @@ class Header:
         accounts: None if the store had no users and roles from etcd's API.
         eventual: None unless the backup was taken with `--consistency eventual`.
         is_encrypted: True if the rest of the file needs a private key.
+        is_unproven: True if the backup is of a past state that may lack keys.
     """
 
     revision: int
@@ -123,6 +124,7 @@ class Header:
     accounts: AccountSummary | None = None
     eventual: EventualSource | None = None
     is_encrypted: bool = False
+    is_unproven: bool = False
 
     @classmethod
     def parse(cls, document: Json) -> Self:
@@ -144,6 +146,7 @@ class Header:
             accounts=AccountSummary.parse(document["accounts"]) if has_accounts else None,
             eventual=EventualSource.parse(document),
             is_encrypted=is_encrypted,
+            is_unproven=bool(document.get("unproven")),
         )
 
     def build_json(self) -> dict[str, Any]:
@@ -159,6 +162,7 @@ class Header:
             "takenOverFrom": self.taken_over_from,
             "adoptedRevision": self.adopted_revision,
             "accounts": self.accounts and self.accounts.build_json(),
+            "unproven": self.is_unproven,
         }
         plain_version = FIRST_VERSION if self.accounts is None else ACCOUNTS_VERSION
         version = ENCRYPTED_VERSION if self.is_encrypted else plain_version

@@ -68,7 +68,7 @@ async def save_backup(store: Store, arguments: BackupArguments) -> None:
                 "the log no longer has this point, so the backup has the present leases; "
                 "a key whose lease has ended since then expires soon after a restore"
             )
-        header = replace(header, revision=content.revision, expected_keys=content.keys)
+        header = replace(header, revision=content.revision, expected_keys=content.keys, is_unproven=bool(state.doubt))
         summary = await _write(target, header, content, accounts, keys, replaces=arguments.replace)
     _finish(target, folder, summary, arguments, problem=present.document.get("problem", ""))
 

@@ -74,6 +74,7 @@ class Collector(Remarks):
 
     Attributes:
         is_secret: a reader sets it if no value may be shown.
+        may_lack_keys: a reader sets it if the absence of a key proves nothing.
         faults: the number of names that are left out for their wrong content.
     """
 
@@ -83,7 +84,7 @@ class Collector(Remarks):
         super().__init__()
         self.prefix = as_folder(prefix)
         self.from_prefix = None if from_prefix is None else as_folder(from_prefix)
-        self.is_secret = False
+        self.is_secret = self.may_lack_keys = False
         self.faults = 0
         self._keys = keys
         self._left_out = left_out

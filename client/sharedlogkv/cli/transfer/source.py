@@ -38,6 +38,7 @@ class Source:
         scope: covers all keys. Compare and prune this scope, and not the prefix that the user typed.
         is_secret: True if no value may be shown.
         faults: the number of files that are left out for their wrong content.
+        may_lack_keys: True if the absence of a key proves nothing.
     """
 
     name: str
@@ -47,6 +48,7 @@ class Source:
     _left_out: Spool
     is_secret: bool
     faults: int
+    may_lack_keys: bool
 
     @property
     def count(self) -> int:
@@ -69,8 +71,8 @@ class Source:
 
     def is_left_out(self, key: bytes) -> bool:
         """Return whether the source may have this key without giving it, as behind a link. Such a key is not pruned."""
-        if not self._left_out:
-            return False
+        if self.may_lack_keys or not self._left_out:
+            return self.may_lack_keys
         folders = (key[: at + 1] for at, byte in enumerate(key) if byte == ord("/"))
         return key in self._left_out or any(each in self._left_out and self._left_out.get(each)[0] for each in folders)
 
@@ -114,7 +116,9 @@ def open_source(
                 "" if arguments.from_prefix is not None else "; to take keys with another prefix, add --from-prefix"
             )
             raise CommandFailed(no_match + advice, ExitStatus.NOT_FOUND)
-        yield Source(name, format_name, scope, keys, left_out, is_secret=collector.is_secret, faults=collector.faults)
+        yield Source(
+            name, format_name, scope, keys, left_out, collector.is_secret, collector.faults, collector.may_lack_keys
+        )
 
 
 @contextlib.contextmanager

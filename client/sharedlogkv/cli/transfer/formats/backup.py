@@ -11,6 +11,9 @@ def read(reader: BackupReader, name: str, collector: Collector, *, drops_leases:
 
     A key with a lease is left out unless `drops_leases`, because nobody would ever remove it.
     """
+    if reader.header.is_unproven or not reader.header.is_complete:
+        collector.may_lack_keys = True
+        collector.remark(name, "the backup may lack keys that the store had, so --prune deletes none")
     if collector.from_prefix is None:
         collector.keep_names()
     for kind, page in reader.read_pages(with_origins=False):
