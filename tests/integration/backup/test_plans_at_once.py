@@ -5,6 +5,7 @@ import json
 import random
 import re
 import shlex
+from dataclasses import replace
 
 import pytest
 
@@ -12,6 +13,8 @@ from sharedlogkv.cli.arguments import parse_arguments
 from sharedlogkv.cli.dispatch import load
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plans import execution, lock, receipt, writes
+from sharedlogkv.cli.plans.lock import PlanLock
+from sharedlogkv.cli.scope import Scope
 from sharedlogkv.client import Delete, Put, Store
 from sharedlogkv.client.messages import Request
 from sharedlogkv_replica.core.writes import plan_locks
@@ -262,6 +265,20 @@ async def test_an_interrupted_plan_frees_its_lock_and_one_that_waits_writes_noth
     await finish(jobs[2])
     await tasks[2]
     assert (jobs[1].revisions, jobs[2].status, "waiting" in capfd.readouterr().err) == ([], 0, False)
+
+
+@pytest.mark.parametrize("url", [2], indirect=True)
+async def test_a_plan_does_not_wait_for_its_own_lock_that_has_ended_before_an_answer_came(url):
+    async def repeat_after_the_end(request, *rest):
+        store.transport.call = call
+        await call(request, *rest)
+        await call(replace(request, method="DELETE", query={}), *rest)
+        return await call(request, *rest)
+
+    async with Store(url) as store, PlanLock(store) as lock, asyncio.timeout(60):
+        call, store.transport.call = store.transport.call, repeat_after_the_end
+        await lock.take(Scope(b"p/", is_prefix=True))
+        assert lock.granted_id is not None
 
 
 async def test_a_plan_goes_on_under_the_next_leader(tmp_path, monkeypatch):

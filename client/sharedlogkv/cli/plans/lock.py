@@ -41,8 +41,9 @@ class PlanLock:
     async def take(self, scope: Scope) -> None:
         """Wait until no other plan holds one of the keys. Each call takes a new lock in place of the former one."""
         await self._release()
-        self.id, self.last_plan_revision = secrets.token_hex(8), None
+        self.last_plan_revision = None
         for attempt in itertools.count():
+            self.id = secrets.token_hex(8)  # If an answer was lost, the last id may belong to a lock that has ended.
             try:
                 answer = await call_lock(self._store, "PUT", self.id, {"prefix": scope.name, "end": scope.end})
             except ConditionFailed:
@@ -55,15 +56,15 @@ class PlanLock:
             self.last_plan_revision = answer.get("lastPlanRevision")
             return
 
-    async def has_ended(self, lock_id: str | None) -> bool:
-        """Extend a lock, and return whether the store has refused that."""
+    async def extend(self, lock_id: str | None) -> bool:
+        """Extend a lock, if there is one. Return False if the store says that it has ended."""
         if lock_id is None:
-            return False
+            return True
         try:
             await call_lock(self._store, "POST", lock_id)
         except Refused as error:
-            return isinstance(error, ConditionFailed)
-        return False
+            return not isinstance(error, ConditionFailed)
+        return True
 
     @property
     def granted_id(self) -> str | None:
@@ -74,7 +75,7 @@ class PlanLock:
         while True:
             await asyncio.sleep(KEEPALIVE_SECONDS)
             with contextlib.suppress(StoreError):  # the next write notices a lost lock
-                await self.has_ended(self.granted_id)
+                await self.extend(self.granted_id)
 
     async def _release(self) -> None:
         if self.id is not None:

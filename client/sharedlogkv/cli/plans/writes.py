@@ -60,7 +60,7 @@ class Writer:
         self._receipt = receipt
         self._put_count = 0
         self._lock = lock
-        self._lock_id: str | None = None  # of the lock under which the plan was checked
+        self._checked_lock_id: str | None = None  # of the lock under which the plan was checked
         self._relocking = asyncio.Lock()
         self._limit_bytes = limit_bytes or DEFAULT_LIMIT_BYTES
         self._advance: Callable[[int], None] = lambda _: None
@@ -70,8 +70,8 @@ class Writer:
         """Write the plan under its lock. Warn if the store had another state than the wanted one after the last write.
 
         Args:
-            stops_early: a known conflict prevents the first write, and the deletions. Otherwise all keys that have not
-                changed are written.
+            stops_early: a conflict prevents the first write, and a failed put the deletions. Otherwise all keys that
+                have not changed are written.
             has_waited: the user has been asked since the plan was made.
 
         Raises:
@@ -80,7 +80,7 @@ class Writer:
         receipt = self._receipt
         if self._lock.id is None:
             await self._lock.take(self._plan.scope)
-        await self._check_under_lock(is_asked_for=stops_early and has_waited)
+        await self._check_under_lock(always=stops_early and has_waited)
         if stops_early and self.is_atomic:
             await self._write_all_or_nothing()
         else:
@@ -91,17 +91,17 @@ class Writer:
             kept = f"{format_count(len(keys), 'key')} since the plan, such as '{format_visibly(keys[0])}'"
             streams.note(f"warning: another client has changed {kept}; its changes stay")
 
-    async def _check_under_lock(self, *, is_asked_for: bool = False) -> None:
-        """Check the plan again if another plan may have written since, or if `is_asked_for`.
+    async def _check_under_lock(self, *, always: bool = False) -> None:
+        """Check the plan again if another plan may have written since, or if `always`.
 
         A new key is no conflict if it is known to come from an application. It counts as later than the plan.
         """
         last_revision = self._lock.last_plan_revision
         has_rival = last_revision is not None and last_revision > max([self._plan.revision, *self._receipt.revisions])
-        if has_rival or is_asked_for:
+        if has_rival or always:
             await self._check(self._plan.counts, with_new_keys=has_rival or last_revision is None)
             await self._check_own_puts()
-        self._lock_id = self._lock.granted_id
+        self._checked_lock_id = self._lock.granted_id
 
     async def _check_own_puts(self) -> None:
         """Raise `Conflict` if a confirmed put is gone. To `_check`, a creation that was deleted looks pending."""
@@ -129,7 +129,7 @@ class Writer:
 
     async def _write_all_or_nothing(self) -> None:
         """Send one transaction. Without a lock, as many kept keys as fit become conditions."""
-        kept = () if self._lock_id else self._plan.read_kept()
+        kept = () if self._checked_lock_id else self._plan.read_kept()
         rows = self._take_fitting(itertools.chain(self._plan, kept)) or list(self._plan)
         while not all(map(_is_done, rows)):
             with contextlib.suppress(ConditionFailed):
@@ -138,7 +138,7 @@ class Writer:
             rows, changed = await self._read_again(rows)
             if changed:
                 raise Conflict(changed[0])
-            if not self._lock_id:
+            if not self._checked_lock_id:
                 await self._check(self._plan.counts, with_new_keys=True)
 
     async def _write_in_parts(self, *, stops_early: bool) -> None:
@@ -155,7 +155,7 @@ class Writer:
                 if self._receipt.skipped:
                     streams.note("no key is deleted, because not all new values were written")
                     return
-                if not self._lock_id:
+                if not self._checked_lock_id:
                     await self._check({"deleted", *postponed.counts}, with_new_keys=False)
             if postponed:
                 await self._exchange(postponed, deletions)
@@ -268,7 +268,7 @@ class Writer:
             write = PreparedWrite.of_item(first.before, first.after, first.ttl_seconds)
         else:
             write = PreparedWrite.of_transaction([*map(_build_condition, rows)], operations)
-        lock_id = self._lock_id
+        lock_id = self._checked_lock_id
         if lock_id:
             write.require_lock(lock_id)
         try:
@@ -282,9 +282,9 @@ class Writer:
     async def _replace_ended_lock(self, lock_id: str | None) -> None:
         """If a lock has expired, or has ended with its leader, take another and check the plan again."""
         async with self._relocking:
-            if lock_id == self._lock_id and await self._lock.has_ended(lock_id):
+            if lock_id == self._checked_lock_id and not await self._lock.extend(lock_id):
                 await self._lock.take(self._plan.scope)
-                await self._check_under_lock(is_asked_for=self._lock.granted_id is None)
+                await self._check_under_lock(always=self._lock.granted_id is None)
 
     def _leave_out(self, key: bytes, reason: Reason, detail: str = "") -> None:
         self._plan.leave_out(key, reason)
