@@ -40,7 +40,7 @@ def split_list(text: str) -> list[str]:
 
 def split_urls(text: str) -> list[str]:
     """Return the items of a list of URLs. A comma or a space within the path of a single URL stays."""
-    return [text] if re.fullmatch(r"[^,]+//[^,/]+/[^,:\s][^:]*", text) else split_list(text)
+    return [text] if re.fullmatch(r"\w+://[^,/\s]+/[^,:\s][^:]*", text) else split_list(text)
 
 
 def parse_brokers(text: str) -> list[Broker]:

@@ -48,7 +48,7 @@ MIN_CALLS: Final = 100
 MAX_CONTROL_FRAMES: Final = 1000
 """Limit of the PING and SETTINGS frames between two sweeps, beyond one for each write with a response."""
 YOUNG_SECONDS: Final = 5.0
-"""A new connection stays for longer than a move takes, and shorter than the pause between two moves."""
+"""Minimum age for a move. It exceeds the duration of a move, and is below the pause between two moves."""
 
 _CHUNK_BYTES: Final = 4096  # at most about a hundred requests
 _UNANSWERED_BYTES: Final = 256 * 1024

@@ -20,7 +20,7 @@ from sharedlogkv_replica.http_server.messages import NO_STORE, Answer, Request, 
 from sharedlogkv_replica.http_server.problems import RequestRefused, refuse_fields
 from sharedlogkv_replica.http_server.urls import parse_choice, parse_number, parse_query
 from sharedlogkv_replica.service.pages import KeyPageQuery, LeasePageQuery
-from sharedlogkv_replica.service.past import doubt_history
+from sharedlogkv_replica.service.past import check_history
 from sharedlogkv_replica.service.service import Service
 
 logger = logging.getLogger(__name__)
@@ -102,7 +102,7 @@ class BackupEndpoints:
         return self._pipeline.defer(request, functools.partial(self._render_keys, request, query))
 
     def _render_keys(self, request: Request, query: KeyPageQuery) -> Answer:
-        doubt_history(self._service.past.replica, query.revision, accepts_doubt=read_options.accepts_doubt(request))
+        check_history(self._service.past.replica, query.revision, accepts_doubt=read_options.accepts_doubt(request))
         page = self._service.reads.list_keys(request, query)
         if isinstance(page, KeyPageQuery):
             return self._defer_keys(request, page)

@@ -16,7 +16,7 @@ from sharedlogkv_replica.http_server.messages import Answer, Deferred, PendingRe
 from sharedlogkv_replica.http_server.problems import refuse_fields
 from sharedlogkv_replica.http_server.urls import parse_query
 from sharedlogkv_replica.service.pages import KeyPageQuery, LeasePageQuery
-from sharedlogkv_replica.service.past import doubt_history
+from sharedlogkv_replica.service.past import check_history
 from sharedlogkv_replica.service.reads import Lookup
 from sharedlogkv_replica.service.service import Service
 
@@ -110,7 +110,7 @@ class ReadEndpoints:
         return response
 
     def _doubt_header(self, request: Request, revision: Revision | None) -> bytes:
-        doubt = doubt_history(self._past.replica, revision, accepts_doubt=read_options.accepts_doubt(request))
+        doubt = check_history(self._past.replica, revision, accepts_doubt=read_options.accepts_doubt(request))
         return b"SLKV-Doubt: %b\r\n" % doubt.encode() if doubt else b""
 
     def _render_lookup(self, request: Request, lookup: Lookup, formats: values.Formats) -> Response:

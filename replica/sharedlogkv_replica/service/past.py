@@ -54,7 +54,7 @@ STEP_BYTES: Final = 256 << 10
 _BEFORE_START: Final = (
     "it is before this replica's start, and the store may have had keys that the log's beginning lacks"
 )
-_HOW_TO_ACCEPT: Final = "to read it anyway, pass --accept-doubt, or send `SLKV-Accept-Doubt: true`"
+_HOW_TO_ACCEPT: Final = "to read it anyway, pass --accept-doubt to slkv, or send `SLKV-Accept-Doubt: true` to /v1/"
 
 
 class Doubt(NamedTuple):
@@ -91,7 +91,7 @@ def require_true_history(replica: Replica, revision: Revision) -> None:
         raise HistoryGone(revision, max(replica.revision, replica.history.oldest_exact_revision))
 
 
-def doubt_history(replica: Replica, revision: int | None, *, accepts_doubt: bool = False) -> str:
+def check_history(replica: Replica, revision: int | None, *, accepts_doubt: bool = False) -> str:
     """Return why the history in memory may lack keys that the store had at a revision; empty if it can't.
 
     Raises:
@@ -105,11 +105,11 @@ def doubt_history(replica: Replica, revision: int | None, *, accepts_doubt: bool
 
 
 def refuse_doubted_ranges(replica: Replica, branch: Branch) -> None:
-    """Apply `doubt_history` to the ranges of a branch. etcd's API has no way to accept a doubt."""
+    """Apply `check_history` to the ranges of a branch. etcd's API has no way to accept a doubt."""
     if replica.log_monitor.first_offset != START:
         for part in list_parts(branch):
             if isinstance(part, Range) and part.revision > 0:
-                doubt_history(replica, part.revision)
+                check_history(replica, part.revision)
 
 
 def find_revision_in_history(replica: Replica, moment: Moment) -> Revision:

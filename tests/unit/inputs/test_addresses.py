@@ -9,6 +9,7 @@ from sharedlogkv.inputs.addresses import split_urls
     ("text", "urls"),
     [
         ("http://a/shop,http://b/shop", ["http://a/shop", "http://b/shop"]),
+        ("http://a/shop http://b/shop", ["http://a/shop", "http://b/shop"]),
         ("http://a/, b", ["http://a/", "b"]),
         ("http://proxy/stores/a,b", ["http://proxy/stores/a,b"]),
     ],

@@ -110,8 +110,8 @@ def _add_run(command: Parser) -> None:
     summary = "act later by a random time of up to this, so that the copies of a service do not restart together"
     add("--splay", dest="splay_seconds", **duration, default=0.0, help=summary)
     summary = (
-        "time to end after SIGTERM; then the command's children get it too, and a restart kills them all (default: "
-        f"{GRACE_SECONDS}s for a restart; a stop has no limit, but soon signals the program that a script waits for)"
+        "time between SIGTERM for the command and for its children, which a restart then kills (default: "
+        f"{GRACE_SECONDS}s in a restart; a stop signals only the program that a shell script waits for, after 5s)"
     )
     add("--grace", dest="grace_seconds", **duration, help=summary)
     summary = (

@@ -87,7 +87,7 @@ class ProcessGroup:
         return {pid for pid in members if not only_foreground or _is_in_foreground(members[pid], members)}
 
     def signal_remaining(self, pids: set[int], number: int) -> bool:
-        """Send a signal to those of `pids` that still run, and have not got or ignored it. Return True if any did."""
+        """Send a signal to `pids`, except to those that ignore it or have got it. Return True if it was sent."""
         members, told = self._list_members(), self._told.get(number, set())
         remaining = [pid for pid in pids & members.keys() - told if not _has(members[pid].ignored_mask, number)]
         if remaining:

@@ -17,7 +17,7 @@ LOCK_SECONDS: Final = 10.0
 
 MAX_HELD_BY_USER: Final = 100
 MAX_REMEMBERED: Final = 500
-"""So many ended locks keep the revision of their last write."""
+"""Number of ended locks that keep the revision of their last write."""
 
 
 @dataclass(slots=True)
