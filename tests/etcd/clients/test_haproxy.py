@@ -53,7 +53,7 @@ _CURL: Final = 'curl --silent --show-error --no-buffer --cacert "$ETCDCTL_CACERT
 
 @contextmanager
 def running_proxy(folder: Path, cluster: Cluster) -> Iterator[Shell]:
-    """Yield a shell in which etcdctl and `$URL` use a proxy for the first member. `folder` is that of the cluster."""
+    """Yield a shell in which etcdctl and `$URL` use a proxy for the first member. Pass the cluster's folder."""
     root, port = programs.require(programs.UNPACKED_HAPROXY), free_port()
     environ = {
         "PATH": f"{ETCDCTL.parent}:{root}/usr/sbin:{os.environ['PATH']}",

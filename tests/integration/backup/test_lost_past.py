@@ -159,8 +159,8 @@ def test_a_backup_that_may_lack_keys_needs_an_option_and_keeps_the_file_that_it_
     assert slkv(url, "backup", path, "--at", revision, "--accept-doubt", "-o", "json").json()["revision"] == revision
     assert replaced in [each.read_bytes() for each in tmp_path.iterdir()]
     put(url, "b", "1")
-    assert "--prune deletes none" in slkv(url, "import", path, "--all", "--prune", "--yes").stderr
-    assert [slkv(url, "get", key).stdout for key in "ab"] == ["1", "1"]
+    assert "--prune deletes none" in slkv(url, "import", path, "--all", "--prune", "--yes").notes
+    assert [slkv(url, "get", key).output for key in "ab"] == ["1", "1"]
 
 
 def test_a_backup_has_the_keys_that_only_the_replica_still_has(start_store, slkv, tmp_path):

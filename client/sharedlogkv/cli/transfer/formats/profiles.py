@@ -40,7 +40,7 @@ def merge(documents: list[Node], *, is_spring: bool, keeps_objects: bool) -> Nod
 def _merge_members(
     earlier: dict[bytes, Node], later: dict[bytes, Node], path: bytes, settings: set[bytes], *, is_spring: bool
 ) -> dict[bytes, Node]:
-    """`settings` are those of the whole later document, which may nest them in another way."""
+    """`settings` names all settings of the later document, because it may nest them in another way."""
     merged = dict(later)
     for name, (value, origin) in earlier.items():
         members = later[name].value if name in later else {}
