@@ -452,6 +452,21 @@ async def test_a_stop_reaches_the_server_of_a_script_with_a_trap_but_no_worker(r
         await output.expect("start 1", name, "finished", "trap")
 
 
+@pytest.mark.parametrize("redirection", ["", "</dev/null", "<server"])
+@pytest.mark.parametrize("job", ["sh server &", "exec > >(cat); sh server &"])
+async def test_a_stop_leaves_a_job_and_its_logger_to_the_trap(replica, store, output, monkeypatch, job, redirection):
+    monkeypatch.setattr("sharedlogkv.cli.run.signal_relay.SCRIPT_SECONDS", 0)
+    (output.folder / "server").write_text("echo start; until [ -e done ]; do sleep 0.01; done; echo finished")
+    job = job.replace("sh server", "env --default-signal sh server")  # as Node.js does
+    (output.folder / "start").write_text(f"trap 'echo trap; wait $!; exit' TERM; {job} wait $!")
+    async with running(url_of(replica), f"exec bash start {redirection}"):
+        await output.expect("start")
+        os.kill(os.getpid(), signal.SIGTERM)
+        await output.expect("start", "trap")
+        asyncio.get_running_loop().call_later(3 * DELAY_SECONDS, (output.folder / "done").touch)
+        await output.expect("start", "trap", "finished")
+
+
 @pytest.mark.usefixtures("start_script")
 async def test_a_restart_gives_the_server_of_a_script_with_a_trap_its_own_grace_time(
     replica, store, output, monkeypatch

@@ -6,6 +6,7 @@ Python ignores SIGPIPE and SIGXFSZ before any code can look at them. So a comman
 import contextlib
 import os
 import signal
+import stat
 import subprocess
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -15,6 +16,15 @@ from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 
 _PID_VARIABLES: Final = ("LISTEN_PID", "WATCHDOG_PID")
 """A server takes systemd's sockets and its watchdog only if these variables have its own process id."""
+
+DETACHED_INPUT: Final = (os.devnull, False)
+"""The standard input that a shell gives to a job with `&` (POSIX, "Asynchronous AND-OR Lists")."""
+
+
+def describe_input(pid: int) -> tuple[str, bool]:
+    """Return the file of a process's standard input, and whether it is also open for writing. Raises `OSError`."""
+    link = Path(f"/proc/{pid}/fd/0")
+    return str(link.readlink()), bool(link.lstat().st_mode & stat.S_IWUSR)
 
 
 def read_environ() -> dict[str, str]:
@@ -43,6 +53,9 @@ class Inheritance:
             for number in self.ignored:
                 signal.signal(number, signal.SIG_IGN)
             signal.pthread_sigmask(signal.SIG_SETMASK, self._blocked)
+            with contextlib.suppress(OSError):
+                if describe_input(os.getpid()) == DETACHED_INPUT:  # otherwise all its children would look detached
+                    os.dup2(os.open(os.devnull, os.O_RDWR), 0)
             if pid_names:
                 with contextlib.suppress(OSError):  # Popen then tries too, and reports the error.
                     os.execvpe(words[0], list(words), {**environ, **dict.fromkeys(pid_names, str(os.getpid()))})

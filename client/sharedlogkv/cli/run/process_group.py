@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from sharedlogkv.cli.run.inheritance import Inheritance
+from sharedlogkv.cli.run.inheritance import DETACHED_INPUT, Inheritance, describe_input
 from sharedlogkv.cli.run.watchdog import Watchdog, block_signals
 from sharedlogkv.cli.terminal import streams
 
@@ -24,7 +24,7 @@ _KILL_SECONDS: Final = 1.0
 
 _POLL_SECONDS: Final = 0.05
 
-_SHELLS: Final = ("sh", "ash", "bash", "busybox", "dash", "ksh", "ksh93", "mksh", "zsh")
+_SHELLS: Final = ("sh", "ash", "bash", "busybox", "dash", "ksh", "ksh93", "mksh")
 
 
 class _Member(NamedTuple):
@@ -84,7 +84,7 @@ class ProcessGroup:
     def list_processes(self, *, only_foreground: bool) -> set[int]:
         """Return the ids of all processes, or of the foreground programs of the topmost shells."""
         members = self._list_members()
-        return {pid for pid in members if not only_foreground or _is_in_foreground(members[pid], members)}
+        return {pid for pid in members if not only_foreground or _is_in_foreground(pid, members)}
 
     def signal_remaining(self, pids: set[int], number: int) -> bool:
         """Send a signal to `pids`, except to those that ignore it or have got it. Return True if it was sent."""
@@ -208,14 +208,16 @@ def _read_members(groups: Sequence[int]) -> Iterator[tuple[int, _Member]]:
                     )
 
 
-def _is_in_foreground(member: _Member, members: Mapping[int, _Member]) -> bool:
-    """Return True if only shells are above the process, and none has started it with `&`, which ignores SIGINT."""
-    shell = members.get(member.parent)
-    if shell is None or _has(member.ignored_mask & ~shell.ignored_mask, signal.SIGINT):
-        return False
+def _is_in_foreground(pid: int, members: Mapping[int, _Member]) -> bool:
+    """Return True if only shells are above the process, and all of them have its standard input. False in doubt.
+
+    A job with `&` gets `DETACHED_INPUT` instead, and a filter such as `tee` gets a pipe.
+    """
+    shell = members[pid].parent
     with contextlib.suppress(OSError):
-        if Path(f"/proc/{member.parent}/exe").readlink().name in _SHELLS:
-            return shell.parent not in members or _is_in_foreground(shell, members)
+        if shell in members and Path(f"/proc/{shell}/exe").readlink().name in _SHELLS:
+            has_input = describe_input(pid) == describe_input(shell) != DETACHED_INPUT
+            return has_input and (members[shell].parent not in members or _is_in_foreground(shell, members))
     return False
 
 
