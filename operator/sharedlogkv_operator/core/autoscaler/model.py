@@ -57,6 +57,7 @@ class Estimates:
         read_cpu, slow_read_cpu: CPUs that all replicas together need for reads.
         lost_room_cpu: the room that the replicas together lose to writes and to slow nodes.
         read_cost: CPU seconds of a read, which a refused read would also have taken; 0 if unknown.
+        pinned_cpu: CPUs for reads that a typical replica keeps at any count.
     """
 
     at: float = 0.0
@@ -69,6 +70,7 @@ class Estimates:
     slow_read_cpu: float = 0.0
     lost_room_cpu: float = 0.0
     read_cost: float = 0.0
+    pinned_cpu: float = 0.0
 
     @property
     def lasting_record_cpu(self) -> float:
@@ -107,7 +109,7 @@ class Estimates:
 
     def cpu_beside_reads(self, replicas: float) -> float:
         """Returns the CPUs that the reads leave to each of these replicas."""
-        return self.cpu - min(READ_SHARE * self.cpu, self.read_cpu / replicas)
+        return self.cpu - min(READ_SHARE * self.cpu, max(self.read_cpu / replicas, self.pinned_cpu))
 
     def spare_cpu(self, replicas: float) -> float:
         """Returns the CPUs with which each of these replicas catches up. Negative if they fall behind."""
@@ -148,6 +150,7 @@ def update(estimates: Estimates, loads: Collection[Load], *, silent: int, utiliz
         record_cpu=average(estimates.record_cpu, record_cpu, fast_seconds),
         slow_record_cpu=average(estimates.slow_record_cpu, record_cpu, SLOW_RECORD_SECONDS),
         read_cost=average(estimates.read_cost or read_cost, read_cost, FAST_READ_SECONDS),
+        pinned_cpu=median_high(_read_cpu(load) * load.latest.pinned_share for load in loads),
     )
     read_cpu = sum(map(known.demand_of, loads)) * (1 + silent / len(loads))
     is_jump = not known.read_cpu * DROP_FACTOR <= read_cpu <= known.read_cpu * JUMP_FACTOR

@@ -23,13 +23,13 @@ def _choose(snapshot: Snapshot, pods: list[PodObservation], demand_by_zone: Mapp
     """Returns the next pod to remove. Each criterion only breaks the ties of those before it.
 
     1. Followers before the leader; unready pods before Ready pods.
-    2. A pod that its zone can spare; in the fullest zone; without unresumable streams.
-    3. A pod on the fullest node; in the zone with the least demand.
+    2. A pod that its zone can spare; without unresumable streams.
+    3. A pod in the fullest zone; on the fullest node; in the zone with the least demand.
     4. An idle pod; one that lags; the youngest.
     """
     zones, nodes = Counter(pod.zone for pod in pods), Counter(pod.node for pod in pods)
 
-    def rank(pod: PodObservation) -> tuple[bool, bool, bool, int, bool, int, float, bool, bool, float, str]:
+    def rank(pod: PodObservation) -> tuple[bool, bool, bool, bool, int, int, float, bool, bool, float, str]:
         load = snapshot.loads.get(pod.name)
         is_behind = load is not None and load.lag_seconds > snapshot.policy.target_lag_seconds
         demand = demand_by_zone.get(pod.zone, 0.0)
@@ -38,8 +38,8 @@ def _choose(snapshot: Snapshot, pods: list[PodObservation], demand_by_zone: Mapp
             pod.is_leader,
             pod.is_ready,
             is_needed_in_zone,
-            -zones[pod.zone],
             pod.has_unresumable_streams,
+            -zones[pod.zone],
             -nodes[pod.node],
             demand,
             pod.name not in snapshot.idle_neighbours,

@@ -110,6 +110,8 @@ def _continue_replacement(snapshot: Snapshot, replacement: Replacement) -> Decis
         return scale_to(
             snapshot, Rule.STRAGGLER, base, f"{straggler} became the leader: replacement cancelled", state=ended
         )
+    if straggler in snapshot.loads and snapshot.loads[straggler].latest.unresumable_streams:
+        return scale_to(snapshot, Rule.STRAGGLER, base, f"{straggler} got a watch: replacement cancelled", state=ended)
     others = sum(pod.name != straggler for pod in snapshot.observation.ready)
     if others >= base:
         return scale_to(

@@ -48,6 +48,13 @@ def test_down_removes_a_pod_without_unresumable_streams(free) -> None:
     assert (decision.desired, decision.removal_order[0]) == (2, free)
 
 
+def test_the_streams_of_the_fullest_zone_do_not_keep_the_pods_of_another() -> None:
+    fleet = Fleet(5, policy=Policy(), served=10.0)
+    fleet.set_each(zone=list("aaabb"), unresumable_streams=[1, 1, 1, 1, 0])
+    decision = next(each for each in (fleet.sync() for _ in range(SETTLED)) if each.desired != 5)
+    assert (decision.desired, decision.removal_order[0]) == (4, "store-5")
+
+
 def test_a_lower_maximum_removes_a_pod_with_unresumable_streams() -> None:
     fleet = Fleet(3, policy=Policy(max_replicas=2), served=10.0)
     fleet.set_all(unresumable_streams=1)

@@ -152,6 +152,12 @@ def test_pinned_load_is_named_and_adds_no_replica() -> None:
     assert "clients that can't be moved safely cause 95% of its reads" in decisions[-1].message
 
 
+def test_a_lag_beside_pinned_load_adds_no_replica() -> None:
+    fleet = Fleet(3, policy=Policy(), served=4_000.0)
+    fleet.set_all(pinned_share=1.0, lag=20.0, lag_slope=0.2)
+    assert {fleet.sync().desired for _ in range(2 * SETTLED)} == {3}
+
+
 def test_the_load_beside_the_pinned_one_adds_replicas() -> None:
     fleet = Fleet(2, policy=Policy(), served=3_950.0)
     fleet.set_all(pinned_share=0.6)

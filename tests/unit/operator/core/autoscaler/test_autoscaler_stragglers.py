@@ -43,6 +43,14 @@ def test_a_straggler_with_unresumable_streams_is_left_to_a_person() -> None:
     assert held.message.endswith("delete the pod to replace it anyway")
 
 
+def test_a_straggler_that_gets_an_unresumable_stream_during_its_replacement_stays() -> None:
+    fleet = straggling()
+    fleet.apply(fleet.sync(4), serves=True)
+    fleet.pods["store-2"].unresumable_streams = 1
+    cancelled = fleet.sync()
+    assert (cancelled.desired, cancelled.removal_order[-1], cancelled.state.replacement) == (3, "store-2", None)
+
+
 def test_a_straggler_with_flapping_readiness_is_replaced() -> None:
     fleet = straggling()
     slow = fleet.pods["store-2"]
