@@ -429,7 +429,7 @@ worker.communicate()
 @pytest.fixture
 def start_script(output, monkeypatch):
     monkeypatch.setenv("PYTHON", sys.executable)
-    monkeypatch.setattr("sharedlogkv.cli.run.signal_relay.SCRIPT_SECONDS", 0)
+    monkeypatch.setattr("sharedlogkv.cli.options.programs.GRACE_SECONDS", 0)
     (output.folder / "server.py").write_text(STOPPING_SERVER)
     (output.folder / "start").write_text(TRAPPING_SCRIPT)
 
@@ -440,7 +440,6 @@ def start_script(output, monkeypatch):
     [
         ("exec env --default-signal bash start", "SIGTERM"),
         ("exec env --default-signal sh start", "SIGINT"),
-        ("exec env --default-signal sh start", "SIGQUIT"),
         ("exec env --ignore-signal=INT sh start", "SIGTERM"),
         ("sh start; :", "SIGTERM"),
     ],
@@ -452,10 +451,21 @@ async def test_a_stop_reaches_the_server_of_a_script_with_a_trap_but_no_worker(r
         await output.expect("start 1", name, "finished", "trap")
 
 
+@pytest.mark.usefixtures("start_script")
+@pytest.mark.parametrize(("options", "name"), [((), "SIGTERM"), (("--grace", "0"), "SIGQUIT")])
+async def test_sigquit_reaches_the_server_of_a_script_only_with_a_grace_time(replica, store, output, options, name):
+    async with running(url_of(replica), "exec env --default-signal sh start", *options):
+        await output.expect("start 1")
+        os.kill(os.getpid(), signal.SIGQUIT)
+        if not options:
+            asyncio.get_running_loop().call_later(3 * DELAY_SECONDS, os.kill, os.getpid(), signal.SIGTERM)
+        await output.expect("start 1", name, "finished", *["trap"] * (1 if options else 2))
+
+
 @pytest.mark.parametrize("redirection", ["", "</dev/null", "<server"])
 @pytest.mark.parametrize("job", ["sh server &", "exec > >(cat); sh server &"])
 async def test_a_stop_leaves_a_job_and_its_logger_to_the_trap(replica, store, output, monkeypatch, job, redirection):
-    monkeypatch.setattr("sharedlogkv.cli.run.signal_relay.SCRIPT_SECONDS", 0)
+    monkeypatch.setattr("sharedlogkv.cli.options.programs.GRACE_SECONDS", 0)
     (output.folder / "server").write_text("echo start; until [ -e done ]; do sleep 0.01; done; echo finished")
     job = job.replace("sh server", "env --default-signal sh server")  # as Node.js does
     (output.folder / "start").write_text(f"trap 'echo trap; wait $!; exit' TERM; {job} wait $!")
@@ -486,7 +496,7 @@ async def test_a_restart_gives_the_server_of_a_script_with_a_trap_its_own_grace_
 async def test_a_stop_reaches_workers_only_after_a_grace_time_of_the_user(
     replica, store, output, monkeypatch, has_grace
 ):
-    monkeypatch.setattr("sharedlogkv.cli.run.signal_relay.SCRIPT_SECONDS", 0)
+    monkeypatch.setattr("sharedlogkv.cli.options.programs.GRACE_SECONDS", 0)
     (output.folder / "server").write_text(WARM_SERVER)
     options = ("--grace", "0") if has_grace else ()
     async with running(url_of(replica), "exec env --default-signal sh server", *options) as task:

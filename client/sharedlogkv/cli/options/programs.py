@@ -111,7 +111,7 @@ def _add_run(command: Parser) -> None:
     add("--splay", dest="splay_seconds", **duration, default=0.0, help=summary)
     summary = (
         "time between SIGTERM for the command and for its children, which a restart then kills (default: "
-        f"{GRACE_SECONDS}s in a restart; a stop signals only the program that a shell script waits for, after 5s)"
+        f"{GRACE_SECONDS}s, after which a stop signals only the program that a shell script waits for)"
     )
     add("--grace", dest="grace_seconds", **duration, help=summary)
     summary = (

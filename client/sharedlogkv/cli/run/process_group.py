@@ -179,7 +179,7 @@ class ProcessGroup:
         """Send a signal to those processes that have not got it yet."""
         untold = set(pids) - self._told.setdefault(number, set())
         self._told[number] |= untold
-        for pid in untold:
+        for pid in sorted(untold):  # parents first, or a shell would go on with its next step
             _kill(pid, number)
 
     def _list_topmost(self) -> dict[int, _Member]:

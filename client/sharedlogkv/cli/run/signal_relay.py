@@ -18,9 +18,6 @@ from sharedlogkv.cli.terminal import streams
 DELAY_SECONDS: Final = 0.05
 """`run` passes a signal on after this time, in which a sender to all processes also reaches the watchdogs."""
 
-SCRIPT_SECONDS: Final = 5.0
-"""Without `--grace`, a script has this time to stop its foreground program. Docker kills all processes after 10 s."""
-
 _ENDING: Final = (signal.SIGINT, signal.SIGTERM)
 _UNHANDLED: Final = ("KILL", "STOP", "PIPE", "XFSZ", "SEGV", "BUS", "FPE", "ILL", "TRAP", "SYS")
 """These signals can't be caught, or report a fault of `slkv` itself."""
@@ -128,9 +125,9 @@ class RunRelay(SignalRelay):
     own signals. `witness` is the watchdog in the group of `slkv`. Repeats of a signal within `DELAY_SECONDS` count
     as one report, so only the command gets the repeats.
 
-    If a script does not end in time after a signal to end, its foreground program gets that signal. With `has_grace`,
-    which means that the user has set the time, all other processes follow. Otherwise a server has unlimited time to
-    stop its workers. Processes that began after the signal, as a trap's do, are left alone.
+    If a script outlasts the grace time after SIGINT or SIGTERM, its foreground program gets that signal. `has_grace`
+    means that the user has set the time. Then this also holds for SIGQUIT, and all other processes follow. Otherwise a
+    server has unlimited time to stop its workers. Processes that began after the signal, as a trap's do, are spared.
     """
 
     _may_suspend = True
@@ -183,9 +180,9 @@ class RunRelay(SignalRelay):
             is_final = number in _ENDING and number not in self.inheritance.ignored
             until = math.inf if is_final else self._loop.time() + self._grace_seconds
             self._stop_signal, self._stopping_until = number, max(until, self._stopping_until)
-            foreground = command.list_processes(only_foreground=True)
-            others = command.list_processes(only_foreground=False) if is_final and self._has_grace else set()
-            self._escalate_later(number, command, foreground, others)
+            if is_final or self._has_grace:
+                others = command.list_processes(only_foreground=False) if is_final and self._has_grace else set()
+                self._escalate_later(number, command, command.list_processes(only_foreground=True), others)
         self._loop.call_later(DELAY_SECONDS, self._deliver, number, command)
 
     def _escalate_later(self, number: int, command: ProcessGroup, foreground: set[int], others: set[int]) -> None:
@@ -197,8 +194,7 @@ class RunRelay(SignalRelay):
             elif not command.has_ended:  # Otherwise `wait` sees to the others.
                 command.signal_remaining(others, number)
 
-        seconds = self._grace_seconds if self._has_grace else SCRIPT_SECONDS
-        self._loop.call_later(seconds + 2 * DELAY_SECONDS, escalate)
+        self._loop.call_later(self._grace_seconds + 2 * DELAY_SECONDS, escalate)
 
     def _deliver(self, number: int, command: ProcessGroup) -> None:
         if command is not self._command:
