@@ -250,6 +250,7 @@ def test_the_user_chooses_among_profiles(read, name, separator):
         (["level.org: a\nlevel.com.shop: b", "level.org.x: c\nlevel.com: d"], None),
         (["max-size: 1\nA: 1\nb_c: 1", "maxSize: 2\na: 2\nb.c: 2"], None),
         (["db: {host: a}", "db: off"], {"db": "off"}),
+        (["db: {host: a}", "db:"], {"db/host": "a"}),
         (["db: {host: a}", "db: off", "db: {port: 1}"], {"db/port": "1"}),
         (["a: {}\nb: {c: 1}\nd: {}", "a: {c: 2}\nb: {}"], {"a/c": "2", "b/c": "1", "d": "{}"}),
         (["spring: {max-size: 1}", "spring.maxSize: 2"], {"spring.maxSize": "2"}),
@@ -287,7 +288,7 @@ def test_a_list_for_spring_gets_one_note_with_the_way_that_works(read, capfd, na
 
 
 def test_a_scalar_in_json_has_the_type_on_which_both_versions_of_yaml_agree(read, capfd):
-    typed = {"False": "false", "TRUE": "true", "~": "null", "Null": "null", "": "null", "+12": "12", "-007": "-7"}
+    typed = {"False": "false", "TRUE": "true", "~": "null", "Null": "null", "": "null", "+12": "12", "007": '"007"'}
     typed |= {
         "0": "0",
         "0x1F": "31",

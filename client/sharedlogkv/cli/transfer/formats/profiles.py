@@ -7,6 +7,7 @@
 | `hosts[0]=a`, `hosts[1]=b` | `hosts[0]=c`, or `hosts=c` | only the later list |
 | `codes[404]=a` | `codes[500]=b` | both, because a list would begin at 0 |
 | `db: {host: a}` | `db: off` | only `db`; in a file for Spring both, as Spring has them |
+| `db: {host: a}` | `db:`, with nothing below it | `db/host` |
 | `max-size: 1` | `maxSize: 2` | both; in a file for Spring only `maxSize`, by its relaxed binding |
 """
 
@@ -43,7 +44,7 @@ def _merge_members(
     """`settings` names all settings of the later document, because it may nest them in another way."""
     merged = dict(later)
     for name, (value, origin) in earlier.items():
-        members = later[name].value if name in later else {}
+        members = (name in later and later[name].value) or {}
         if value and isinstance(value, dict) and isinstance(members, dict):
             if members := _merge_members(value, members, path + name + b"/", settings, is_spring=is_spring):
                 merged[name] = Node(members, origin)

@@ -1,6 +1,7 @@
 """YAML. Scalars stay as they are written, so `no`, `010` and `1.10` are text. Aliases and merge keys are resolved.
 
 Within a value in JSON, such as a list, a scalar is a number, a truth value or null if YAML 1.1 and 1.2 agree on that.
+Digits with a leading zero stay text, because they agree on `007`, but not on `010`.
 
 The nodes are built from PyYAML's events. Its loaders accept repeated names, and limit neither aliases nor depth.
 """
@@ -20,7 +21,7 @@ _ALIAS_LIMIT_BYTES: Final = 16 << 20
 _LOADER: Final = getattr(yaml, "CBaseLoader", yaml.BaseLoader)
 _KNOWN_TAG: Final = re.compile(r"!|tag:yaml.org,2002:(str|int|float|bool|null|timestamp|binary|merge|map|seq|set|omap)")
 _WORD: Final = re.compile(rb"true|True|TRUE|false|False|FALSE|null|Null|NULL|~|")
-_INTEGER: Final = re.compile(rb"[-+]?(0*[0-7]|[1-9][0-9]*)|0x[0-9a-fA-F]{1,1000}")
+_INTEGER: Final = re.compile(rb"[-+]?(0|[1-9][0-9]*)|0x[0-9a-fA-F]{1,1000}")
 _FLOAT: Final = re.compile(rb"(?:\+|(-))?(?=\.?[0-9])0*+([0-9]*)\.([0-9]*)([eE][-+][0-9]+)?")
 _LOST_VALUE: Final = re.compile(r"[ \t]+#[^\s#]")
 _JAVA_ESCAPE: Final = re.compile(r"\\([:=#]|u[0-9A-Fa-f]{4})")
@@ -63,7 +64,7 @@ class _Typed(Bare):
         if parts := _FLOAT.fullmatch(self):
             sign, whole, fraction, exponent = parts.groups(b"")
             return sign + (whole or b"0") + b"." + (fraction or b"0") + exponent
-        return b"%d" % int(self, 16) if self.startswith(b"0x") else re.sub(rb"^\+?(-?)0*(?=.)", rb"\1", self)
+        return b"%d" % int(self, 16) if self.startswith(b"0x") else self.removeprefix(b"+")
 
 
 class _Composer:
