@@ -234,6 +234,20 @@ def test_without_a_lock_a_plan_is_written_and_a_new_key_during_its_question_may_
     assert (result.status, list(read_values(url))) == (status, ["theirs" if status else "a"])
 
 
+def test_without_a_lock_an_import_fails_if_a_key_that_it_has_written_differs_at_its_end(
+    start_store, slkv, save, before_writes, monkeypatch
+):
+    async def call_lock(store, *_, **__):
+        return (await store.transport.call(Request("POST", "/v1/unknown"))).json()
+
+    url = start_store().url
+    monkeypatch.setattr(lock, "call_lock", call_lock)
+    monkeypatch.setattr("sharedlogkv.cli.plans.writes.PARALLEL_PARTS", 1)
+    before_writes(None, "0")
+    result = slkv(url, "import", save({str(number): b"1" for number in range(130)}), "--all", "--yes")
+    assert (result.status, "not as planned" in result.notes) == (ExitStatus.CONDITION_FAILED, True)
+
+
 def test_a_large_renaming_and_its_undo_always_show_all_old_keys_or_all_new_keys(start_store, slkv, save):
     url = start_store().url
     first, old, new = fill(url, 70), read_values(url), {f"new{number}": b"" for number in range(70)}

@@ -87,6 +87,8 @@ class Writer:
             with show_phase("writing", len(self._plan)) as self._advance:
                 await self._write_in_parts(stops_early=stops_early)
         completed_at = None if receipt.done_by_others else max(receipt.revisions, default=None)
+        if stops_early and not (self._checked_lock_id or receipt.skipped):  # another plan may have run meanwhile
+            await self._check((), with_new_keys=False, at=completed_at)
         if not receipt.skipped and (keys := await self._find_changed(at=completed_at)):
             kept = f"{format_count(len(keys), 'key')} since the plan, such as '{format_visibly(keys[0])}'"
             streams.note(f"warning: another client has changed {kept}; its changes stay")
@@ -113,8 +115,8 @@ class Writer:
         if put_count > 0:
             raise Conflict(None)
 
-    async def _check(self, pending: Collection[Kind], *, with_new_keys: bool) -> None:
-        if keys := await self._find_changed(pending, with_new_keys=with_new_keys):
+    async def _check(self, pending: Collection[Kind], *, with_new_keys: bool, at: int | None = None) -> None:
+        if keys := await self._find_changed(pending, with_new_keys=with_new_keys, at=at):
             raise Conflict(keys[0])
 
     async def _find_changed(
