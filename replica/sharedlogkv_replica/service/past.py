@@ -364,8 +364,11 @@ class ChangeRead:
         """Return `ChangeScan.hole`. A scan takes a lost beginning for compaction, so the log is asked about it."""
         replica, hole = self._reads.replica, self.scan.hole
         await replica.log.describe()  # it fails if the log was replaced
-        is_damaged = replica.state.evidence.is_log_suspect
-        if hole is not None and (is_damaged or await replica.log.beginning() > replica.log_monitor.first_offset):
+        if hole is None:
+            return None
+        is_given_up = hole.cause is HoleCause.COMPACTION and hole.revision < find_oldest_served(replica).revision
+        is_damaged = is_given_up or replica.state.evidence.is_log_suspect
+        if is_damaged or await replica.log.beginning() > replica.log_monitor.first_offset:
             return hole._replace(cause=HoleCause.LOST_RECORDS)
         return hole
 

@@ -133,6 +133,7 @@ def test_no_undo_deletes_a_lost_key_that_was_written_again(start_store, slkv):
     url, service = start_store(broker=old.broker, first_offset=cut, has_etcd_port=True, lease_seconds=1.0)
     put(url, "pear", "1")
     put(url, "apple", "mistake")
+    assert "lost" in slkv(url, "history", "pear").notes
     for words in (("--all", "--to", revision), ("--revision", f"{revision + 1}..{revision + 3}")):
         assert slkv(url, "undo", *words, "--yes").status == ExitStatus.HISTORY_GONE
     assert slkv(url, "get", "apple", "--at", revision).output == "1"  # a loss falsifies no value that is left

@@ -51,6 +51,8 @@ class Summary:
         document |= {"keys": keys, "leases": leases, "sizeBytes": self.size_bytes, "store": header.store or None}
         document |= {**header.build_consistency_json(), **header.build_encryption_json()}
         warnings = [*self._warn_of_missing_accounts(), *self.warnings]
+        if header.is_unproven:
+            warnings.insert(0, "the backup is of a past state that may lack keys")
         if header.eventual is not None and header.is_complete:
             streams.note(header.eventual.describe())
         elif header.eventual is not None:
