@@ -105,6 +105,8 @@ def test_keys_that_a_lost_beginning_has_spared_have_a_past_only_on_request(
     (tmp_path / "lost").write_text("the last copy")
     pruning = slkv(url, "export", tmp_path, "--prefix=app/", "--at", revision, "--accept-doubt", "--prune", "-y")
     assert (pruning.status, [each.name for each in tmp_path.iterdir()]) == (ExitStatus.HISTORY_GONE, ["lost"])
+    slkv(url, "export", tmp_path / "lost", "--format=json", "--prefix=app/", "--at", revision, "--accept-doubt", "-y")
+    assert (tmp_path / "lost").read_text() == "the last copy"
     if write_mode is WriteMode.LEADER:
         assert slkv(url, "undo", "--prefix=app/", "--to", revision, "--yes", "--accept-doubt").status == ExitStatus.OK
         assert read_values(url) == {"lost": b"1", "app/same": b"1", "app/a": b"1", "app/new": b"2"}

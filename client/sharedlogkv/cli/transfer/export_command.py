@@ -67,9 +67,9 @@ async def run_export(store: Store, arguments: ExportArguments) -> None:
         point = describe_point(arguments.at or state.revision, state.revision, now=datetime.now(UTC))
         if not items:
             raise CommandFailed(f"nothing was written: {scope.describe_no_match(f'at {point}')}", ExitStatus.NOT_FOUND)
-        if state.doubt and arguments.prune:
-            problem = "nothing was written, because --prune would delete the files of keys that this state may lack"
-            raise CommandFailed(f"{problem}; export it without --prune", ExitStatus.HISTORY_GONE)
+        if state.doubt and (arguments.prune or (not is_output and parse_path(arguments.target).is_file())):
+            problem = "nothing was written, because the target would lose the keys that this state may lack"
+            raise CommandFailed(f"{problem}; export it to a new target, without --prune", ExitStatus.HISTORY_GONE)
         if is_output:
             _write_output(items, format_name, is_dry_run=arguments.dry_run)
             return
