@@ -69,3 +69,4 @@ def running_application(name: str, folder: Path, variables: Mapping[str, str]) -
         application.job.await_output(r"^event 0$")
         yield application
         application.check()
+        application.job.log.write_text("")  # The shell would print thousands of lines that have passed.
