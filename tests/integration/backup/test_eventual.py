@@ -12,6 +12,7 @@ import pytest
 from sharedlogkv.cli.errors import ExitStatus
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
+from tests.support.backup_files import add_to_header
 from tests.support.log.memory import Fault, MemoryBroker
 from tests.support.replica.access import build_policy, build_user
 from tests.support.replica.contents import fill, read_contents, read_values, with_store
@@ -81,6 +82,17 @@ def test_the_list_and_the_restore_say_how_it_was_taken(start_store, slkv, tmp_pa
     (listed,) = slkv(new.url, "backups", tmp_path, "-ojson").json()["backups"]
     assert (listed["consistency"], listed["complete"]) == ("eventual", True)
     assert read_contents(new.url) == read_contents(store.url)
+
+
+@pytest.mark.parametrize(("is_complete", "keys"), [(True, ["saved"]), (False, ["other", "saved"])])
+def test_an_import_prunes_only_if_the_backup_is_complete(start_store, slkv, tmp_path, is_complete, keys):
+    url, file = start_store().url, tmp_path / "file"
+    assert slkv(url, "put", "saved", "1").status == 0
+    assert slkv(url, "backup", file, EVENTUAL).status == 0
+    add_to_header(file, {"complete": is_complete})
+    assert slkv(url, "put", "other", "1").status == 0
+    assert slkv(url, "import", file, "--all", "--prune", "--yes").status == 0
+    assert sorted(read_values(url)) == keys
 
 
 def test_it_replaces_no_file_and_lets_no_backup_expire(start_store, slkv, tmp_path):

@@ -8,11 +8,12 @@ import pytest
 
 from sharedlogkv.cli.backup.age_keys import derive_recipient, generate_identity
 from tests.bench.programs import free_port
+from tests.support.backup_files import add_to_header
 from tests.support.replica.cli import build_environ
 from tests.support.replica.client import ReplicaClient
 from tests.support.replica.contents import fill, read_values
 from tests.support.replica.process import ENVIRONMENT, leading
-from tests.upgrade.releases import RELEASE_0_2, RELEASE_0_3, for_each
+from tests.upgrade.releases import RELEASE_0_2, RELEASE_0_3, RELEASE_0_4, for_each
 from tools.commands import CommandFailed, run
 
 
@@ -118,3 +119,15 @@ def test_a_nightly_script_of_the_release_has_the_same_results_today(release, is_
             fill(url, 1, value=value)
             slkv(url, "backup", f"{tmp_path}/own/", "--keep=1")
     assert len(list((tmp_path / "own").iterdir())) == 1
+
+
+@for_each([RELEASE_0_2, RELEASE_0_3, RELEASE_0_4], slow=[RELEASE_0_2, RELEASE_0_3])
+def test_the_release_restores_the_backup_of_an_unproven_state(release, tmp_path):
+    file, earlier = tmp_path / "file", build_environ(PYTHONPATH=str(release.unpack() / "client"))
+    with serving(release) as old, leading() as replica:
+        new = f"http://127.0.0.1:{replica.http_port}"
+        fill(new, 3)
+        run("slkv", "backup", str(file), f"--url={new}", "--timeout=60s", environ=build_environ())
+        add_to_header(file, {"unproven": True})
+        run("slkv", "restore", str(file), f"--url={old}", "--timeout=60s", environ=earlier)
+        assert read_values(old) == read_values(new)

@@ -55,6 +55,14 @@ def test_the_streams_of_the_fullest_zone_do_not_keep_the_pods_of_another() -> No
     assert (decision.desired, decision.removal_order[0]) == (4, "store-5")
 
 
+@pytest.mark.parametrize("silent", ["store-1", "store-3"])
+def test_a_ready_pod_without_metrics_may_have_streams_and_is_removed_last(silent) -> None:
+    fleet = Fleet(3, policy=Policy(max_replicas=2), served=10.0)
+    fleet.pods[silent].is_reported = False
+    decision = fleet.sync()
+    assert (decision.desired, decision.removal_order[-1]) == (2, silent)
+
+
 def test_a_lower_maximum_removes_a_pod_with_unresumable_streams() -> None:
     fleet = Fleet(3, policy=Policy(max_replicas=2), served=10.0)
     fleet.set_all(unresumable_streams=1)
