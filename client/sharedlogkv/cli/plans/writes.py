@@ -60,7 +60,7 @@ class Writer:
         self._receipt = receipt
         self._put_count = 0
         self._lock = lock
-        self._checked_lock_id: str | None = None  # of the lock under which the plan was checked
+        self._checked_lock_id: str | None = None  # the lock under which the plan was checked
         self._relocking = asyncio.Lock()
         self._limit_bytes = limit_bytes or DEFAULT_LIMIT_BYTES
         self._advance: Callable[[int], None] = lambda _: None
