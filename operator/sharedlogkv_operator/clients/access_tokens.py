@@ -4,12 +4,12 @@ import asyncio
 import time
 from collections.abc import Callable
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv.inputs.files import UnusableFile
 from sharedlogkv.kafka.errors import ClientRefused, EndpointUnavailable, EndpointUntrusted, NoToken
 from sharedlogkv.kafka.login import AwsIam, ClientSecret, Google, OAuthClient, TokenOrigin
 from sharedlogkv.kafka.tokens import create_token_source
 from sharedlogkv_operator.core.errors import TokenRefused, TokenUnavailable
-from sharedlogkv_operator.core.reasons import Reason
 
 
 class AccessTokens:

@@ -14,12 +14,12 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv.inputs.addresses import split_list
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core.constants import GROUP
 from sharedlogkv_operator.core.errors import KafkaRefused, KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.json_fields import get_object
-from sharedlogkv_operator.core.reasons import Reason
 
 AUDIENCES_ANNOTATION: Final = f"{GROUP}/kafka-audiences"
 """Set by a user on a service account: the audiences for which the operator may request its tokens."""

@@ -13,6 +13,7 @@ from typing import Final, Protocol
 
 from confluent_kafka import KafkaError
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv.inputs.addresses import parse_brokers
 from sharedlogkv.inputs.files import UnusableFile
 from sharedlogkv.kafka.admin.client import Admin, list_acls
@@ -37,7 +38,6 @@ from sharedlogkv_operator.core.errors import (
     TokenUnavailable,
 )
 from sharedlogkv_operator.core.model.kafka_login import NO_LOGIN, StoreLogin, describe_missing_acls
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.topic.topic import NO_TOPIC_ID, CreateTopic, ObservedTopic
 from sharedlogkv_operator.metrics import Metrics
 

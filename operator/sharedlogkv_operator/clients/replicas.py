@@ -13,6 +13,7 @@ from typing import Final, Protocol
 import aiohttp
 import msgspec
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv.inputs.files import set_verification_rule
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.access.store_secrets import ReplicaLogin
@@ -28,7 +29,6 @@ from sharedlogkv_operator.core.model.resource import WriteMode
 from sharedlogkv_operator.core.model.size_report import SizeReport
 from sharedlogkv_operator.core.model.starts import Start
 from sharedlogkv_operator.core.model.topic_owner import OwnershipReport
-from sharedlogkv_operator.core.reasons import Reason
 
 REQUEST_SECONDS: Final = 2.0
 DOCUMENT_LIMIT_BYTES: Final = 64 * 1024

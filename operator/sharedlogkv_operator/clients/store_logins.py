@@ -5,6 +5,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Final, NamedTuple
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv.inputs.addresses import parse_brokers
 from sharedlogkv.inputs.files import Content, UnusableFile
 from sharedlogkv.kafka.login import AwsIam, Google, OAuthBearer
@@ -18,7 +19,6 @@ from sharedlogkv_operator.core.json_fields import JsonObject
 from sharedlogkv_operator.core.model.kafka_login import StoreLogin, build_login, read_entry
 from sharedlogkv_operator.core.model.kafka_spec import PropertiesFile, SecretKey
 from sharedlogkv_operator.core.model.resource import Resource
-from sharedlogkv_operator.core.reasons import Reason
 
 TURN_SECONDS: Final = 0.25
 """Passes wait for another pass's `client.properties` only while it has taken less than this time."""

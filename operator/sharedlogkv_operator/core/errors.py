@@ -7,8 +7,8 @@
 An exception that is not an `OperatorError` or a timeout is a bug. The work queue retries it too.
 """
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv.kafka.topic_settings import SettingsRefused
-from sharedlogkv_operator.core.reasons import Reason
 
 
 class OperatorError(Exception):

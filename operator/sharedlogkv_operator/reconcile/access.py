@@ -13,6 +13,7 @@ from typing import Final
 
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.access.access_file import Issuer
@@ -28,7 +29,6 @@ from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.outcome import Event, Outcome
 from sharedlogkv_operator.core.model.pods import SECRETS_VERSION, choose_secrets_version, view_pods
 from sharedlogkv_operator.core.model.resource import Identity, Resource, SecretRole
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.children import describe_conflict, describe_failure
 from sharedlogkv_operator.reconcile.client_reports import CheckedSecrets, ClientReports

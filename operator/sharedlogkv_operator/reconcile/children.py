@@ -8,6 +8,7 @@ from typing import Final, Protocol
 
 from msgspec import structs
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.config import Config
 from sharedlogkv_operator.core import constants
@@ -50,7 +51,6 @@ from sharedlogkv_operator.core.model.backup_status import parse_restore_status
 from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.outcome import Event, Outcome
 from sharedlogkv_operator.core.model.resource import Identity, Resource, Spec, WriteMode
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.topic.last_copy import find_hold
 from sharedlogkv_operator.core.topic.recreate import choose_strategy, has_other_topic, is_rollout_blocked
 from sharedlogkv_operator.core.topic.topic_check import (

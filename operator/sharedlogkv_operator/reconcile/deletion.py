@@ -9,6 +9,7 @@ from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import Final
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.clients.kafka_pool import KafkaAccess
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core import constants
@@ -28,7 +29,6 @@ from sharedlogkv_operator.core.model.events import EventReason
 from sharedlogkv_operator.core.model.outcome import Event, Outcome
 from sharedlogkv_operator.core.model.pods import read_template_variables
 from sharedlogkv_operator.core.model.resource import Identity, Resource, TopicBinding
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.topic.topic_conflicts import find_sharer, parse_valid_resources
 from sharedlogkv_operator.core.topic.topic_prefixes import TopicPrefixes
 from sharedlogkv_operator.reconcile.replicas import ReplicaObserver

@@ -7,13 +7,13 @@ from collections.abc import Callable
 from dataclasses import replace
 from datetime import datetime
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv.kafka.topic_settings import format_settings
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.model.conditions import TOPIC_USABLE, Finding
 from sharedlogkv_operator.core.model.outcome import Outcome
 from sharedlogkv_operator.core.model.resource import Resource, WriteMode
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.topic.encryption import recover_encryption, reset_encryption
 from sharedlogkv_operator.core.topic.last_copy import update_last_copy
 from sharedlogkv_operator.core.topic.topic import CreateTopic, RefuseTopic, TopicDecision, UseTopic

@@ -5,13 +5,13 @@
 
 from dataclasses import replace
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core.access.store_secrets import parse_entries
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.model.conditions import ENCRYPTION_LIMITED, Finding
 from sharedlogkv_operator.core.model.outcome import Outcome
 from sharedlogkv_operator.core.model.resource import Resource
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.status.status import add_encryption
 from sharedlogkv_operator.core.topic.encryption import (
     KeySecret,

@@ -9,6 +9,7 @@ from datetime import datetime
 
 from msgspec import structs
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.clients.replicas import ReplicaClient
 from sharedlogkv_operator.core import constants
@@ -19,7 +20,6 @@ from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable, Repli
 from sharedlogkv_operator.core.model.events import EventReason
 from sharedlogkv_operator.core.model.outcome import Event, Outcome
 from sharedlogkv_operator.core.model.resource import Resource
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.topic.last_copy import name_damage, update_last_copy
 from sharedlogkv_operator.core.topic.rescue import is_hold_requested
 from sharedlogkv_operator.logs import log

@@ -30,6 +30,7 @@ from typing import Final
 
 from msgspec import structs
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.children.adoption import is_owned
@@ -42,7 +43,6 @@ from sharedlogkv_operator.core.model.events import EventReason
 from sharedlogkv_operator.core.model.outcome import Event, Outcome
 from sharedlogkv_operator.core.model.pods import view_deployment
 from sharedlogkv_operator.core.model.resource import Consistency, Identity, Resource, ScalingMode
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.topic.topic_check import ROLLOUT_HELD
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.children import describe_failure

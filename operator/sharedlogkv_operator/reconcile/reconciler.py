@@ -15,6 +15,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from datetime import datetime
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.clients.kafka_pool import KafkaAccess, KafkaClusters
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.clients.replicas import ReplicaClient
@@ -37,7 +38,6 @@ from sharedlogkv_operator.core.model.resource import (
     parse_partial_resource,
     parse_resource,
 )
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.status.ignored_fields import add_ignored_fields
 from sharedlogkv_operator.core.topic.rescue import advance_rescue
 from sharedlogkv_operator.core.topic.topic import may_bind

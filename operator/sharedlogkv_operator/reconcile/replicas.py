@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec import structs
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.clients.replicas import ReplicaClient, ReplicaStatus
 from sharedlogkv_operator.core import constants
@@ -40,7 +41,6 @@ from sharedlogkv_operator.core.model.resource import Consistency, Identity, Reso
 from sharedlogkv_operator.core.model.service import find_service_problem
 from sharedlogkv_operator.core.model.starts import REPLAYING, describe_progress
 from sharedlogkv_operator.core.model.topic_owner import TopicOwner, find_topic_owner
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.topic.first_offset import has_current_first_offset
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.children import name_owner

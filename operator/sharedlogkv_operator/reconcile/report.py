@@ -4,6 +4,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from datetime import datetime
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.children.manifests import Manifest
@@ -21,7 +22,6 @@ from sharedlogkv_operator.core.model.conditions import Condition, Finding, parse
 from sharedlogkv_operator.core.model.events import build_event, derive_events, move_to_lease
 from sharedlogkv_operator.core.model.outcome import Event, Outcome
 from sharedlogkv_operator.core.model.resource import Identity, PartialResource, Resource, ScalingMode
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.status.health import derive_conditions
 from sharedlogkv_operator.core.status.status import build_progressing_status, build_status
 from sharedlogkv_operator.core.topic.last_copy import find_hold

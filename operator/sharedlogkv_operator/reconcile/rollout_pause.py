@@ -3,6 +3,7 @@
 It is not enough that the operator leaves the Deployment alone: a rollout may be in progress, or a person may start one.
 """
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core.children.adoption import is_owned
 from sharedlogkv_operator.core.children.scaling import read_replicas
@@ -11,7 +12,6 @@ from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.model.pods import view_deployment
 from sharedlogkv_operator.core.model.resource import Resource
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.topic.last_copy import find_hold
 
 

@@ -3,10 +3,10 @@
 from dataclasses import dataclass
 from typing import Final
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.model.backup_status import Backup
 from sharedlogkv_operator.core.model.conditions import Condition
 from sharedlogkv_operator.core.model.outcome import Outcome
-from sharedlogkv_operator.core.reasons import Reason
 
 SOON_SECONDS: Final = 5.0
 """Delay while a pass waits for a change that no watch reports, such as a replica catching up."""

@@ -13,6 +13,7 @@ from typing import Final
 
 from msgspec import structs
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv.kafka.topic_settings import CLEANUP_POLICY, format_settings
 from sharedlogkv_operator.clients.kafka import KafkaAdmin
 from sharedlogkv_operator.clients.kafka_pool import KafkaAccess
@@ -33,7 +34,6 @@ from sharedlogkv_operator.core.model.events import EventReason
 from sharedlogkv_operator.core.model.outcome import Event, Outcome
 from sharedlogkv_operator.core.model.rescue import RescueState, RescueStatus
 from sharedlogkv_operator.core.model.resource import Resource, TopicBinding, TopicOrigin, WriteMode
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.status.status import add_encryption
 from sharedlogkv_operator.core.topic.encryption import find_key_obstacle, reset_encryption
 from sharedlogkv_operator.core.topic.first_offset import check_first_offset

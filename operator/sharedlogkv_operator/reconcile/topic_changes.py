@@ -6,12 +6,12 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import Final
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv.kafka.topic_creation import complete_topic, create_topic, find_ignored
 from sharedlogkv.kafka.topic_settings import format_settings
 from sharedlogkv_operator.clients.kafka import KafkaAdmin
 from sharedlogkv_operator.core.errors import KafkaRefused, KafkaSettingsRefused, KafkaUnavailable
 from sharedlogkv_operator.core.model.resource import Resource, Spec
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.topic.topic import CreateTopic, ObservedTopic, build_topic_config, describe_needs
 
 CREATION_MEMORY: Final = timedelta(seconds=120)

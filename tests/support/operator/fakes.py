@@ -12,6 +12,7 @@ from contextlib import asynccontextmanager
 from dataclasses import replace
 from typing import Any
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.clients.kafka import KafkaAdmin
 from sharedlogkv_operator.clients.replicas import ReplicaStatus
 from sharedlogkv_operator.core.access.access_file import Issuer
@@ -28,7 +29,6 @@ from sharedlogkv_operator.core.errors import (
 from sharedlogkv_operator.core.json_fields import get_objects
 from sharedlogkv_operator.core.model.kafka_login import NO_LOGIN, StoreLogin
 from sharedlogkv_operator.core.model.resource import Identity
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.topic.topic import CreateTopic, ObservedTopic
 
 Manifest = dict[str, Any]

@@ -1,10 +1,10 @@
 """Parts of the outcome of a pass, for tests of conditions and status."""
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.outcome import Replicas
 from sharedlogkv_operator.core.model.pods import DeploymentView
 from sharedlogkv_operator.core.model.resource import TopicBinding, TopicOrigin, WriteMode
-from sharedlogkv_operator.core.reasons import Reason
 from tests.support.operator.objects import Manifest
 
 BOUND = Finding(Reason.TOPIC_BOUND, "bound")

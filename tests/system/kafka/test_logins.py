@@ -20,6 +20,7 @@ import pytest
 from aws_msk_iam_sasl_signer import MSKAuthTokenProvider
 from botocore.credentials import Credentials
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv.kafka import aws_iam
 from sharedlogkv.kafka.cluster.connection import BrokerConnection
 from sharedlogkv.kafka.cluster.handshake import SESSION_RATIO, connect
@@ -27,7 +28,6 @@ from sharedlogkv_operator.clients.kafka import ConfluentAdmin
 from sharedlogkv_operator.core.errors import KafkaRefused
 from sharedlogkv_operator.core.model.kafka_login import StoreLogin, build_login
 from sharedlogkv_operator.core.model.kafka_spec import KafkaSpec, OAuth, Sasl, SecretKey, Tls
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.metrics import Metrics
 from sharedlogkv_replica.errors import LogUnavailable
 from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location

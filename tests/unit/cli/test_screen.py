@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv.cli.plugin.advice import STEPS
 from sharedlogkv.cli.plugin.next_steps import choose_next_steps
 from sharedlogkv.cli.plugin.report import Report, build_report
 from sharedlogkv.cli.plugin.screen import build_document, format_screen
-from sharedlogkv_operator.core.reasons import Reason
 from tests.support.markdown import list_anchors
 from tests.support.operator.objects import Manifest
 from tests.support.replica.cli import RUNBOOK, list_examples

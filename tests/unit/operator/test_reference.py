@@ -9,12 +9,12 @@ from typing import Any
 import pytest
 from msgspec import structs
 
+from sharedlogkv.api.reasons import Reason, ScalingReason
 from sharedlogkv.kafka import topic_settings
 from sharedlogkv_operator.core.autoscaler import rules
 from sharedlogkv_operator.core.autoscaler.decision import Limit, Rule
 from sharedlogkv_operator.core.autoscaler.policy import Policy
 from sharedlogkv_operator.core.model.resource import PodTemplate
-from sharedlogkv_operator.core.reasons import Reason, ScalingReason
 from sharedlogkv_operator.core.topic.topic import OWNED_SETTINGS
 from tests.support.operator.crd import CRD
 from tests.support.operator.objects import build_autoscaling, build_resource

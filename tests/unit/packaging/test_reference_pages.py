@@ -5,10 +5,10 @@ import re
 import msgspec
 import pytest
 
+from sharedlogkv.api.reasons import STALLED, Reason
 from sharedlogkv.cli.arguments import COMMANDS
 from sharedlogkv.inputs.store_access import StoreAccess, name_variable
 from sharedlogkv_operator.clients.kube import CHILD_KINDS
-from sharedlogkv_operator.core.reasons import STALLED, Reason
 from sharedlogkv_replica.core.access import access_policy
 from sharedlogkv_replica.http_api.admin import AdminHandler
 from sharedlogkv_replica.log.memory import MemoryLog

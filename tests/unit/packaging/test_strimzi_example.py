@@ -2,7 +2,7 @@
 
 import pytest
 
-from sharedlogkv_operator.core.reasons import Reason
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.topic.topic import ObservedTopic, UseTopic, build_topic_config, decide_topic
 from tests.support.log.secured_kafka import LEADER_RIGHT, REPLICA_RIGHTS
 from tests.support.strimzi import LOGINS, list_acls, parse_spec, read_example

@@ -7,8 +7,9 @@ from typing import Any, Final
 
 import yaml
 
+from sharedlogkv.api import reasons
 from sharedlogkv_operator import config
-from sharedlogkv_operator.core import children, constants, reasons
+from sharedlogkv_operator.core import children, constants
 from sharedlogkv_operator.core.autoscaler.decision import Limit, Rule
 from sharedlogkv_operator.core.model import pods
 from sharedlogkv_operator.core.model.conditions import CONDITION_TYPES

@@ -19,6 +19,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv.inputs.certificate_names import NameMatch
 from sharedlogkv_operator.core.access.access_file import Entries, Logins, parse_logins, parse_token
 from sharedlogkv_operator.core.access.etcdctl import build_etcdctl_entries
@@ -44,7 +45,6 @@ from sharedlogkv_operator.core.model.conditions import Finding, parse_conditions
 from sharedlogkv_operator.core.model.outcome import Outcome
 from sharedlogkv_operator.core.model.pods import read_template_variables
 from sharedlogkv_operator.core.model.resource import AccessMode, Resource, SecretRole, TlsMode
-from sharedlogkv_operator.core.reasons import Reason
 
 Handshake = Callable[[bytes, str | None, Certificates, Certificates], str | None]
 """See `clients.handshake.try_handshake`."""

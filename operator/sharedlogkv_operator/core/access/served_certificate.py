@@ -11,9 +11,9 @@ from typing import Final
 
 from cryptography import x509
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.certificates import is_issued_by
 from sharedlogkv_operator.core.model.conditions import Finding, format_time
-from sharedlogkv_operator.core.reasons import Reason
 
 Certificates = tuple[x509.Certificate, ...]
 

@@ -7,6 +7,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from msgspec import structs
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.backup.cron import find_next_start
 from sharedlogkv_operator.core.backup.job_manifests import compute_destination_digest
 from sharedlogkv_operator.core.backup.jobs import JobView
@@ -14,7 +15,6 @@ from sharedlogkv_operator.core.model.backup_spec import BackupSpec
 from sharedlogkv_operator.core.model.backup_status import Backup, BackupFailure, BackupStatus, RestoreStatus
 from sharedlogkv_operator.core.model.conditions import Condition, ConditionStatus, Finding, format_time
 from sharedlogkv_operator.core.model.resource import Resource, Spec, TopicBinding
-from sharedlogkv_operator.core.reasons import Reason
 
 CONDITION: Final = "BackedUp"
 NO_RECIPIENTS: Final = (

@@ -14,11 +14,11 @@ from typing import Final
 
 from msgspec import structs
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.backup.jobs import GRACE, JobView
 from sharedlogkv_operator.core.model.backup_status import RestoreState, RestoreStatus
 from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.resource import Spec
-from sharedlogkv_operator.core.reasons import Reason
 
 FIELDS_BY_OPTION: Final = {
     "--store": "store",

@@ -7,11 +7,11 @@ or a failure leaves missing. A replica that loads its map makes progress, howeve
 from datetime import datetime, timedelta
 from typing import Final
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.outcome import Replicas
 from sharedlogkv_operator.core.model.pods import PendingChange, PodView
 from sharedlogkv_operator.core.model.starts import REPLAYING
-from sharedlogkv_operator.core.reasons import Reason
 
 MAX_TROUBLES_SHOWN: Final = 3
 

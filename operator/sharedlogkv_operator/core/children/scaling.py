@@ -14,6 +14,7 @@ from typing import Final
 
 from msgspec import structs
 
+from sharedlogkv.api.reasons import LOSSES, Reason, ScalingReason
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.autoscaler.decision import Decision, Limit, Rule
 from sharedlogkv_operator.core.autoscaler.state import State, dump_state, load_state
@@ -23,7 +24,6 @@ from sharedlogkv_operator.core.model.conditions import Condition, ConditionStatu
 from sharedlogkv_operator.core.model.events import EventReason
 from sharedlogkv_operator.core.model.outcome import Event
 from sharedlogkv_operator.core.model.resource import Resource, ServiceSpec, Spec
-from sharedlogkv_operator.core.reasons import LOSSES, Reason, ScalingReason
 
 SCALING_CONDITIONS: Final = ("ScalingActive", "ScalingLimited", "ScalingEffective")
 HALTS: Final = frozenset(

@@ -18,6 +18,7 @@ from typing import Final
 
 from msgspec import structs
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.children.memory import (
     MEBIBYTE,
     MIN_ADVISED_BYTES,
@@ -30,7 +31,6 @@ from sharedlogkv_operator.core.memory.store_memory import StoreMemory
 from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.outcome import Replicas
 from sharedlogkv_operator.core.model.resource import Resource, Spec
-from sharedlogkv_operator.core.reasons import Reason
 
 GROW_RATIO: Final = 0.7
 EARLY_GROW_RATIO: Final = 1 / 3

@@ -4,6 +4,7 @@ import re
 from dataclasses import dataclass, replace
 from typing import Final
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.children.memory import (
     MEBIBYTE,
     MIN_ADVISED_BYTES,
@@ -15,7 +16,6 @@ from sharedlogkv_operator.core.json_fields import get_object
 from sharedlogkv_operator.core.model.outcome import Replicas
 from sharedlogkv_operator.core.model.pods import MEMORY_LABEL, PodView
 from sharedlogkv_operator.core.model.resource import Resource
-from sharedlogkv_operator.core.reasons import Reason
 
 # Replicas of all releases state both amounts in the message of `MemoryTooLow`.
 _NEEDED_LIMIT: Final = re.compile(r"needs (?:about )?(\d+) ?Mi")

@@ -6,9 +6,9 @@ from datetime import datetime
 from enum import Enum
 from typing import Final
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.json_fields import JsonObject
 from sharedlogkv_operator.core.model.replica_warnings import LOG_WARNINGS
-from sharedlogkv_operator.core.reasons import Reason
 
 TOPIC_NOTICES: Final = ("TopicLimited", "TopicUnverified")
 """The conditions about the settings of a usable topic. They exist only while they are True."""

@@ -6,6 +6,7 @@ from datetime import datetime
 from enum import Enum
 from typing import Final
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.json_fields import get_object
 from sharedlogkv_operator.core.model.conditions import (
@@ -17,7 +18,6 @@ from sharedlogkv_operator.core.model.conditions import (
 )
 from sharedlogkv_operator.core.model.outcome import Event
 from sharedlogkv_operator.core.model.resource import Identity
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.text import shorten
 
 MAX_MESSAGE_LENGTH: Final = 1024

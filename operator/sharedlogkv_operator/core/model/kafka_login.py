@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv.inputs.saved import parse_password, parse_private_key, to_utf8
 from sharedlogkv.kafka.login import (
     OAUTHBEARER,
@@ -35,7 +36,6 @@ from sharedlogkv_operator.core.model.kafka_spec import (
     Sasl,
     SecretKey,
 )
-from sharedlogkv_operator.core.reasons import Reason
 
 _PARSERS: Final[Mapping[str, Callable[[bytes], str]]] = {
     CA: check_certificates,

@@ -4,7 +4,7 @@ from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from sharedlogkv_operator.core.reasons import Reason
+from sharedlogkv.api.reasons import Reason
 
 LOG_WARNINGS: Final = (
     Reason.RECORD_LOST,

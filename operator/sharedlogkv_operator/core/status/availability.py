@@ -3,6 +3,7 @@
 from dataclasses import replace
 from typing import Final
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.children.rollout import describe_troubles, has_old_pods
 from sharedlogkv_operator.core.model.conditions import (
     FALSE,
@@ -14,7 +15,6 @@ from sharedlogkv_operator.core.model.conditions import (
 from sharedlogkv_operator.core.model.outcome import Outcome, Replicas
 from sharedlogkv_operator.core.model.replica_warnings import OUTAGE_GRACE_SECONDS
 from sharedlogkv_operator.core.model.resource import WriteMode
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.status.fullness import STORE_FULL, is_full
 from sharedlogkv_operator.core.status.leader_elected import judge_leader
 from sharedlogkv_operator.core.status.previous import Previous

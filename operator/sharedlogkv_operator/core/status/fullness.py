@@ -2,11 +2,11 @@
 
 from typing import Final
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.model.conditions import (
     Finding,
 )
 from sharedlogkv_operator.core.model.outcome import Replicas
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.status.previous import Previous
 
 NEARLY_FULL_RATIO: Final = 0.8

@@ -6,10 +6,10 @@ from typing import Final
 
 from msgspec import inspect
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.model import saved_spec
 from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.resource import IgnoredFields, Resource, Spec
-from sharedlogkv_operator.core.reasons import Reason
 
 _SPEC_TYPE: Final = inspect.type_info(Spec)
 

@@ -1,5 +1,6 @@
 """Derives the condition `LeaderElected`."""
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.model.conditions import (
     FALSE,
     TRUE,
@@ -8,7 +9,6 @@ from sharedlogkv_operator.core.model.conditions import (
     ConditionStatus,
 )
 from sharedlogkv_operator.core.model.outcome import Replicas
-from sharedlogkv_operator.core.reasons import Reason
 
 
 def judge_leader(replicas: Replicas | None) -> Condition:

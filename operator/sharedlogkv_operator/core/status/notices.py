@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.children.memory import describe_oversize
 from sharedlogkv_operator.core.model.conditions import (
     STEP_NOTICES,
@@ -12,7 +13,6 @@ from sharedlogkv_operator.core.model.conditions import (
 )
 from sharedlogkv_operator.core.model.outcome import Outcome, Replicas
 from sharedlogkv_operator.core.model.resource import AccessMode, PartialResource, Resource
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.status.ignored_fields import describe_ignored_fields
 from sharedlogkv_operator.core.status.previous import Previous
 

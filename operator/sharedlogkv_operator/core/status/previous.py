@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.model.conditions import TRUE, Condition, ConditionStatus
-from sharedlogkv_operator.core.reasons import Reason
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import Final
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.children.manifests import build_endpoint, build_etcd_endpoint, build_selector_text
 from sharedlogkv_operator.core.json_fields import JsonObject, get_objects
 from sharedlogkv_operator.core.model.backup_status import RestoreState, parse_restore_status
@@ -21,7 +22,6 @@ from sharedlogkv_operator.core.model.conditions import (
 from sharedlogkv_operator.core.model.outcome import Outcome, Replicas
 from sharedlogkv_operator.core.model.resource import PartialResource, Resource, TlsMode
 from sharedlogkv_operator.core.model.starts import build_starts
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.text import shorten
 from sharedlogkv_operator.core.topic.rescue import choose_rescue_status
 

@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.model.conditions import (
     FALSE,
     TOPIC_USABLE,
@@ -12,7 +13,6 @@ from sharedlogkv_operator.core.model.conditions import (
 )
 from sharedlogkv_operator.core.model.outcome import Outcome
 from sharedlogkv_operator.core.model.replica_warnings import LOG_WARNINGS
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.topic.first_offset import describe_lost_beginning
 from sharedlogkv_operator.core.topic.last_copy import describe_damage
 

@@ -20,13 +20,13 @@ from typing import Final
 
 from msgspec import structs
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv.inputs.topic_keys import derive_key_id, parse_key
 from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.encryption import EncryptionSpec, EncryptionStatus, KeyRef
 from sharedlogkv_operator.core.model.outcome import Replicas
 from sharedlogkv_operator.core.model.pods import PodView
 from sharedlogkv_operator.core.model.resource import Resource, WriteMode
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.topic.rescue import format_rescue_command
 
 _PRUNED: Final = "an older CRD has removed spec.encryption, so the topic would get plain data; upgrade the CRD"

@@ -10,13 +10,13 @@ may have begun anywhere, so its present first offset is recorded.
 
 from msgspec import structs
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.events import EventReason
 from sharedlogkv_operator.core.model.outcome import Event
 from sharedlogkv_operator.core.model.pods import PodView
 from sharedlogkv_operator.core.model.resource import Resource, TopicBinding, WriteMode
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.topic.rescue import is_hold_requested
 
 

@@ -15,12 +15,12 @@ from datetime import datetime
 
 from msgspec import structs
 
+from sharedlogkv.api.reasons import LOSSES, Reason
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.model.conditions import TOPIC_USABLE, Finding
 from sharedlogkv_operator.core.model.outcome import Outcome, Replicas
 from sharedlogkv_operator.core.model.pods import PodView
 from sharedlogkv_operator.core.model.resource import LastCopy, Resource, TopicBinding, WriteMode
-from sharedlogkv_operator.core.reasons import LOSSES, Reason
 from sharedlogkv_operator.core.topic.first_offset import has_current_first_offset
 from sharedlogkv_operator.core.topic.rescue import format_rescue_command, is_hold_requested, is_move_requested
 

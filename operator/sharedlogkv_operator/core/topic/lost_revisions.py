@@ -16,13 +16,13 @@ from typing import Final
 
 from msgspec import structs
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.json_fields import JsonObject
 from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.log_progress import parse_progress
 from sharedlogkv_operator.core.model.pods import may_serve, read_first_offset
 from sharedlogkv_operator.core.model.resource import Resource, TopicBinding, WriteMode
-from sharedlogkv_operator.core.reasons import Reason
 
 LEADERLESS_MARGIN: Final = 100_000
 """Stands for the writes after the operator's last look. A leader skips a billion revisions by itself. Without a leader,

@@ -11,6 +11,7 @@ Removing the request ends the hold, but only the plugin resumes the writes. Whil
 
 from dataclasses import replace
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.json_fields import get_object
 from sharedlogkv_operator.core.model.backup_status import RestoreState
@@ -19,7 +20,6 @@ from sharedlogkv_operator.core.model.events import EventReason
 from sharedlogkv_operator.core.model.outcome import Event, Outcome
 from sharedlogkv_operator.core.model.rescue import RescueState, RescueStatus, parse_rescue_request, parse_rescue_status
 from sharedlogkv_operator.core.model.resource import Identity, Resource, WriteMode
-from sharedlogkv_operator.core.reasons import Reason
 
 
 def format_rescue_command(identity: Identity) -> str:

@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.model.conditions import Finding
-from sharedlogkv_operator.core.reasons import Reason
 
 REPORTED_FROM_COUNT: Final = 3
 MEMORY: Final = timedelta(minutes=15)

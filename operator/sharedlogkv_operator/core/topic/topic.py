@@ -21,6 +21,7 @@ from typing import Final
 
 from msgspec import structs
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv.kafka.topic_settings import (
     CLEANUP_POLICY,
     MAX_MESSAGE_BYTES,
@@ -52,7 +53,6 @@ from sharedlogkv_operator.core.model.resource import (
     TopicSpec,
     WriteMode,
 )
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.topic.rescue import is_hold_requested, is_rescue_target
 
 MAX_COMPACTION_LAG: Final = "max.compaction.lag.ms"

@@ -11,6 +11,7 @@ waits.
 from enum import Enum, auto
 from typing import Final
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.children.diff import Child
 from sharedlogkv_operator.core.children.manifests import Manifest
 from sharedlogkv_operator.core.children.upgrade import has_other_template, is_only_upgrade
@@ -18,7 +19,6 @@ from sharedlogkv_operator.core.json_fields import JsonObject
 from sharedlogkv_operator.core.model.conditions import TOPIC_USABLE, Finding
 from sharedlogkv_operator.core.model.pods import view_deployment
 from sharedlogkv_operator.core.model.resource import Resource
-from sharedlogkv_operator.core.reasons import Reason
 
 ROLLOUT_HELD: Final = Finding(
     Reason.UPGRADE_PENDING,

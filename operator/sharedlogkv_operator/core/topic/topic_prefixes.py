@@ -5,9 +5,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.resource import Resource
-from sharedlogkv_operator.core.reasons import Reason
 
 PLACEHOLDER: Final = "{namespace}"
 

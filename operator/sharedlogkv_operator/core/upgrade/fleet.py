@@ -21,10 +21,10 @@ from dataclasses import dataclass
 from enum import Enum, IntEnum, auto
 from functools import cached_property
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.children.upgrade import Turn
 from sharedlogkv_operator.core.model.conditions import Finding
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.upgrade.store_view import Canary, Health, StoreView
 from sharedlogkv_operator.core.upgrade.trial import TrialState
 

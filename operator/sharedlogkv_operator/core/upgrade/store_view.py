@@ -6,13 +6,13 @@ from datetime import datetime
 from enum import Enum, auto
 from typing import Final
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.children.upgrade import read_image, read_label, read_previous_image
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.model.conditions import Condition, ConditionStatus, parse_conditions
 from sharedlogkv_operator.core.model.pods import PodView, view_deployment
 from sharedlogkv_operator.core.model.resource import PartialResource
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.upgrade.trial import Circumstances, Pace, Trial, TrialState, is_rolled_out, judge_trial
 
 HALTED: Final = "UpgradeHalted"

@@ -6,6 +6,7 @@ from dataclasses import replace
 import pytest
 from confluent_kafka import KafkaError
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv.kafka.admin.changes import ChangeSender
 from sharedlogkv.kafka.cluster.handshake import LoginRefused
 from sharedlogkv.kafka.login import IdentityToken, Login, OAuthBearer
@@ -14,7 +15,6 @@ from sharedlogkv.network.steps import Step
 from sharedlogkv_operator.clients.kafka import REQUEST_SECONDS, ConfluentAdmin
 from sharedlogkv_operator.core.errors import KafkaRefused, KafkaTimeout, KafkaUnavailable, TokenUnavailable
 from sharedlogkv_operator.core.model.kafka_login import NO_LOGIN, StoreLogin
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.topic.topic import NO_TOPIC_ID, CreateTopic
 from sharedlogkv_operator.metrics import Metrics
 from tests.support.log.routed_clusters import RoutedClusters

@@ -5,13 +5,13 @@ import threading
 
 import pytest
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv.kafka.login import AwsIam, OAuthBearer, Password
 from sharedlogkv_operator.clients import store_logins
 from sharedlogkv_operator.clients.identity_tokens import IdentityTokens, StoreIdentity
 from sharedlogkv_operator.clients.replicas import ReplicaStatus
 from sharedlogkv_operator.core.errors import KafkaBusy, KafkaRefused, KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.model.conditions import ConditionStatus
-from sharedlogkv_operator.core.reasons import Reason
 from tests.support.operator.fakes import FakeKube
 from tests.support.operator.jobs import BACKUP
 from tests.support.operator.objects import build_resource

@@ -4,10 +4,10 @@ import base64
 
 import pytest
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.children.kafka_settings import parse_applied_kafka_spec
 from sharedlogkv_operator.core.errors import KafkaBusy, KafkaRefused, KafkaUnavailable, KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.model.conditions import ConditionStatus
-from sharedlogkv_operator.core.reasons import Reason
 from tests.support.certificates import create_authority
 from tests.support.operator.fakes import BROKER_DEFAULTS
 from tests.support.operator.world import World, failing, set_interference, settled

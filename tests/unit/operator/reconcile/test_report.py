@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.clients.replicas import ReplicaStatus
 from sharedlogkv_operator.core.errors import KafkaUnavailable, KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.model.leader import LeaderReport
-from sharedlogkv_operator.core.reasons import Reason
 from tests.support.operator.fakes import never
 from tests.support.operator.world import World, failing, set_interference, settled
 

@@ -4,13 +4,13 @@ import base64
 
 import pytest
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv.kafka.login import AwsIam, Google, IdentityToken, Login, OAuthBearer, OAuthClient, Password, Tls
 from sharedlogkv_operator.core.children.kafka_settings import parse_applied_kafka_spec
 from sharedlogkv_operator.core.children.manifests import build_deployment
 from sharedlogkv_operator.core.errors import KafkaRefused
 from sharedlogkv_operator.core.model.kafka_login import build_login, describe_missing_acls
 from sharedlogkv_operator.core.model.kafka_spec import KafkaSpec
-from sharedlogkv_operator.core.reasons import Reason
 from tests.support.certificates import create_authority, issue
 from tests.support.operator.objects import SERVERS, Manifest, build_resource
 from tests.support.saved_forms import PEM_FORMS, SAVED_FORMS

@@ -5,13 +5,13 @@ from datetime import UTC, datetime
 
 import pytest
 
+from sharedlogkv.api.reasons import STALLED, Reason
 from sharedlogkv_operator.core.model.conditions import Condition, ConditionStatus, Finding, parse_conditions
 from sharedlogkv_operator.core.model.leader import Leader, Leadership
 from sharedlogkv_operator.core.model.outcome import Outcome, Replicas
 from sharedlogkv_operator.core.model.replica_warnings import ReplicaWarning
 from sharedlogkv_operator.core.model.resource import WriteMode
 from sharedlogkv_operator.core.model.topic_owner import TopicOwner
-from sharedlogkv_operator.core.reasons import STALLED, Reason
 from sharedlogkv_operator.core.status.health import derive_conditions
 from sharedlogkv_operator.core.status.status import build_status
 from tests.support.operator.objects import build_resource

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.model.conditions import ConditionStatus, Finding, parse_conditions
 from sharedlogkv_operator.core.model.leader import Leader, Leadership
 from sharedlogkv_operator.core.model.outcome import Outcome
-from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.status.health import derive_conditions
 from sharedlogkv_operator.core.status.status import build_progressing_status, build_status
 from tests.support.operator.crd import CRD

@@ -4,11 +4,11 @@ import copy
 
 import pytest
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.clients.replicas import ReplicaStatus
 from sharedlogkv_operator.core.children.upgrade import STARTED_LABEL
 from sharedlogkv_operator.core.errors import KafkaUnavailable, KubeRefused
 from sharedlogkv_operator.core.model.pods import read_template_variables
-from sharedlogkv_operator.core.reasons import Reason
 from tests.support.operator.objects import build_resource, build_topic
 from tests.support.operator.world import World, failing, set_interference, settled
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from sharedlogkv_operator.core.reasons import Reason
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.topic.topic import decide_topic
 from tests.support.operator.objects import build_resource, build_topic
 

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from sharedlogkv_operator.core.reasons import Reason
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.topic.topic import (
     OWNED_SETTINGS,
     CreateTopic,

@@ -1,0 +1,1 @@
+"""The contract between the replica, the operator and the kubectl plugin. These modules do no IO."""
