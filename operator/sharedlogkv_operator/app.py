@@ -95,6 +95,7 @@ class Operator:
             scaling_registry=scaling_registry,
             instance=instance,
             now=_now,
+            enqueue=self._enqueue,
         )
         self._controller = Controller(
             reconciler,
@@ -153,6 +154,9 @@ class Operator:
     def stop(self) -> None:
         """Make `run` finish the running passes and return."""
         self._stop.set()
+
+    def _enqueue(self, key: str) -> None:
+        self._controller.queue.add(key)
 
     def _handle_signals(self) -> None:
         for number in (signal.SIGTERM, signal.SIGINT):

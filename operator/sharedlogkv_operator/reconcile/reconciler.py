@@ -75,6 +75,7 @@ class Reconciler:
         scaling_registry: ScalingRegistry,
         instance: str,
         now: Callable[[], datetime],
+        enqueue: Callable[[str], None] = lambda key: None,
     ) -> None:
         """Create the steps.
 
@@ -86,13 +87,14 @@ class Reconciler:
             scaling_registry: the autoscaler's latest decisions, for the status.
             instance: the name of this process, for events.
             now: returns the time, with its zone.
+            enqueue: requests a pass of the store `namespace/name`.
         """
         access = KafkaAccess(kube, kafka)
         self._kube = kube
         self._now = now
         self._access = AccessStep(kube, now=now)
         self._prefixes = config.allowed_topics
-        self._upgrades = UpgradeGate(kube, config=config, now=now)
+        self._upgrades = UpgradeGate(kube, config=config, now=now, enqueue=enqueue)
         self._children = Children(kube, self._upgrades, config=config, scaling_registry=scaling_registry, now=now)
         self._observer = ReplicaObserver(kube, replica_client)
         self._memory = MemoryStep(self._observer, now=now)

@@ -46,7 +46,9 @@ class Permit:
 class UpgradeGate:
     """Decides for all stores. Its memory is only a cache: the Deployments and the statuses have the state."""
 
-    def __init__(self, kube: KubeClient, *, config: Config, now: Callable[[], datetime]) -> None:
+    def __init__(
+        self, kube: KubeClient, *, config: Config, now: Callable[[], datetime], enqueue: Callable[[str], None]
+    ) -> None:
         """Create the gate. It reads other stores only for a store that is new or takes part in an upgrade."""
         self._kube = kube
         self._image = config.replica_image
@@ -55,6 +57,7 @@ class UpgradeGate:
             timeout=timedelta(seconds=config.upgrade_timeout_seconds),
         )
         self._now = now
+        self._enqueue = enqueue
         self._lock = asyncio.Lock()
         self._views: dict[str, StoreView] = {}
         self._needs: dict[str, Need] = {}
