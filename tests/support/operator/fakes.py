@@ -30,6 +30,7 @@ from sharedlogkv_operator.core.json_fields import get_objects
 from sharedlogkv_operator.core.model.kafka_login import NO_LOGIN, StoreLogin
 from sharedlogkv_operator.core.model.resource import Identity
 from sharedlogkv_operator.core.topic.topic import CreateTopic, ObservedTopic
+from tests.support.operator.crd import check_status, fill_defaults
 
 Manifest = dict[str, Any]
 Interfere = Callable[[str], None]
@@ -111,7 +112,8 @@ class FakeKube:
     def change_spec(self, namespace: str, name: str, **changes: Any) -> None:
         """Changes fields of the resource's spec, as a user would."""
         body = self.resources[namespace, name]
-        body["spec"].update(changes)
+        body["spec"].update(fill_defaults(body["spec"] | changes))
+        self._prune(body["spec"])
         body["metadata"]["generation"] += 1
         self._touch(body)
 
@@ -405,6 +407,7 @@ class FakeKube:
             if if_unchanged and body["metadata"]["resourceVersion"] != identity.resource_version:
                 raise KubeUnavailable("the object has been modified")
             if body.get("status") != status:
+                check_status(status)
                 body["status"] = _copy(dict(status))
                 self._touch(body)
             return _copy(body)

@@ -14,9 +14,11 @@ from sharedlogkv_operator.core.children.scaling import ScalingRegistry
 from sharedlogkv_operator.core.children.write_mode import parse_template_mode
 from sharedlogkv_operator.core.model import saved_spec
 from sharedlogkv_operator.core.model.conditions import Condition, ConditionStatus, parse_conditions
+from sharedlogkv_operator.core.model.leader import LeaderReport
 from sharedlogkv_operator.core.model.topic_owner import OwnershipReport
 from sharedlogkv_operator.reconcile.reconciler import Reconciler
 from sharedlogkv_operator.reconcile.schedule import Result
+from sharedlogkv_replica.replication.status import FEATURES
 from tests.support.operator.fakes import FakeKafka, FakeKube, FakeReplicas, Interfere, never
 from tests.support.operator.objects import build_resource_body
 
@@ -28,6 +30,13 @@ WRITES = frozenset(
     | {"annotate_pod", "merge_patch", "remove_annotation", "scale_deployment"}
     | {"create_topic", "alter_topic", "delete_topic"}
 )
+LEADER, LEADER_IP = "store-0-leader", "10.0.9.1"
+
+
+def build_leader_status(name: str) -> ReplicaStatus:
+    """Return the status of a healthy replica of this release that has won the election."""
+    leadership = LeaderReport(True, name, 1, "")
+    return ReplicaStatus(True, "Serving", "", 0.0, leadership, has_etcd_api=True, features=FEATURES)
 
 
 class World:
@@ -105,7 +114,7 @@ class World:
         return None if self.deployment is None else parse_template_mode(self.deployment)
 
     def serve(self) -> None:
-        """Mark all replicas of the Deployment as ready."""
+        """Mark all replicas of the Deployment as ready. Unless the test runs pods itself, they elect a leader."""
         deployment = self.deployment
         assert deployment is not None
         count = deployment["spec"]["replicas"]
@@ -113,9 +122,20 @@ class World:
             "observedGeneration": deployment["metadata"]["generation"],
             **dict.fromkeys(("replicas", "updatedReplicas", "readyReplicas", "availableReplicas"), count),
         }
+        self.stop_leader()
+        if count and self.write_mode == "Leader" and not self.kube.pods:
+            self.add_pod(LEADER, ip=LEADER_IP, is_ready=True)
+            self.replicas.statuses[LEADER_IP] = build_leader_status(LEADER)
+
+    def stop_leader(self) -> None:
+        """Remove the leader that `serve` has started."""
+        if any(pod["metadata"]["name"] == LEADER for pod in self.kube.pods):
+            self.kube.pods = [pod for pod in self.kube.pods if pod["metadata"]["name"] != LEADER]
+            self.replicas.statuses.pop(LEADER_IP, None)
 
     def add_pod(self, name: str, *, ip: str, is_ready: bool) -> None:
-        """Adds a running pod of the Deployment, in its present template."""
+        """Add a running pod of the Deployment, in its present template. It replaces the leader of `serve`."""
+        self.stop_leader()
         deployment = self.deployment
         assert deployment is not None
         metadata = {
@@ -137,7 +157,7 @@ class World:
         if "10.0.1.1" not in self.replicas.statuses:
             self.add_pod("store-1-owner", ip="10.0.1.1", is_ready=True)
         found = OwnershipReport(owner, owner and self.status["topic"]["id"], owner and "s1")
-        self.replicas.statuses["10.0.1.1"] = ReplicaStatus(True, "Serving", "", 0.0, ownership=found)
+        self.replicas.statuses["10.0.1.1"] = replace(build_leader_status("store-1-owner"), ownership=found)
 
     def annotate(self, annotations: dict[str, str]) -> None:
         """Annotates the resource, as a user would."""
@@ -193,6 +213,7 @@ async def settled(**arguments: object) -> World:
     world.serve()
     await world.reconcile()
     assert world.condition("Ready").status is ConditionStatus.TRUE
+    assert world.body["spec"]["suspend"] or world.condition("Available").status is ConditionStatus.TRUE
     world.take_writes()
     return world
 

@@ -83,6 +83,7 @@ class ScaledWorld(World):
 
     def advance_pods(self) -> None:
         """Adds or removes pods like a ReplicaSet, and advances their counters by one period."""
+        self.stop_leader()
         self.end += self.appended * SECONDS
 
         def cost(pod: Manifest) -> int:

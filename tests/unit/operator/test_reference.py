@@ -97,7 +97,7 @@ def test_every_rule_is_explained_in_its_order() -> None:
 
 def test_the_defaults_of_the_autoscaling_are_the_policy_s() -> None:
     autoscaling = SCHEMA["spec"]["properties"]["autoscaling"]
-    assert autoscaling["default"] == build_autoscaling(mode="None")
+    assert autoscaling["default"] == build_autoscaling()
     resource = build_resource(spec={"autoscaling": autoscaling["default"]})
     assert resource.spec.scaling_policy == Policy()
 

@@ -6,7 +6,7 @@ from sharedlogkv_operator.core.children.manifests import compute_digest
 from sharedlogkv_operator.core.children.upgrade import read_image
 from sharedlogkv_operator.core.model.conditions import parse_conditions
 from tests.support.operator.jobs import BACKUP
-from tests.support.operator.world import World
+from tests.support.operator.world import World, build_leader_status
 
 FRAGILE = {"rollout": {"maxSurge": 0, "maxUnavailable": 1}}
 
@@ -122,17 +122,21 @@ class UpgradedFleet(World):
             "availableReplicas": ready,
             "conditions": conditions,
         }
-        self.kube.pods = [pod for pod in self.kube.pods if pod["metadata"]["name"] != f"{name}-1-new"]
+        earlier = next((pod for pod in self.kube.pods if pod["metadata"]["name"] == f"{name}-1-new"), None)
+        self.kube.pods = [pod for pod in self.kube.pods if pod is not earlier]
         if failing or is_done:
-            self._add_new_pod(name, since, POD_STATES[fate] if failing else self._build_ready_status(name))
+            self._add_new_pod(name, since, POD_STATES[fate] if failing else self._build_ready_status(name), earlier)
 
     def _build_ready_status(self, name):
+        ip = f"10.1.0.{self.names.index(name)}"
+        self.replicas.statuses[ip] = build_leader_status(f"{name}-1-new")
         return {
+            "podIP": ip,
             "conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": self.now.isoformat()}],
             "containerStatuses": [{"state": {"running": {}}, "restartCount": int(name in self.restarting)}],
         }
 
-    def _add_new_pod(self, name, created, status):
+    def _add_new_pod(self, name, created, status, earlier):
         pod = copy.deepcopy(self.deployed(name)["template"])
         pod["metadata"] |= {
             "namespace": "demo",
@@ -140,4 +144,6 @@ class UpgradedFleet(World):
             "creationTimestamp": created,
             "ownerReferences": [{"kind": "ReplicaSet", "name": f"{name}-1"}],
         }
+        if earlier is not None and earlier["spec"] == pod["spec"]:  # It is the same pod, with the operator's marks.
+            pod["metadata"]["annotations"] = earlier["metadata"].get("annotations", {})
         self.kube.pods.append({**pod, "status": status})

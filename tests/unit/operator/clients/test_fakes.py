@@ -9,7 +9,7 @@ from sharedlogkv_operator.clients.kafka import KafkaAdmin
 from tests.support.operator.fakes import FakeKafka, FakeKube
 from tests.support.operator.kafka_contract import KafkaAdminContract
 from tests.support.operator.kube_contract import KubeContract, KubeSite
-from tests.support.operator.objects import build_resource_body
+from tests.support.operator.objects import build_resource, build_resource_body
 
 Manifest = dict[str, Any]
 
@@ -45,6 +45,23 @@ class TestFakeKube(KubeContract):
     @pytest.fixture
     def site(self) -> KubeSite:
         return FakeSite()
+
+
+@pytest.mark.asyncio
+@pytest.mark.parametrize(
+    ("status", "complaint"),
+    [
+        ({"leader": {"name": "a", "term": 1, "zone": "b"}}, "would prune status.leader.zone: add the field"),
+        ({"leader": {"name": "a"}}, "rejects .* in status.leader"),
+        ({"replicas": True}, "rejects True in status.replicas"),
+        ({"restore": {"state": "Lost"}}, "rejects 'Lost' in status.restore.state"),
+        ({"backup": {"dueTime": "soon"}}, "rejects 'soon' in status.backup.dueTime"),
+        ({"plan": ["x" * 4097]}, r"in status.plan\[\]"),
+    ],
+)
+async def test_a_status_that_does_not_fit_the_crd_fails_the_test(status: Manifest, complaint: str) -> None:
+    with pytest.raises(AssertionError, match=complaint):
+        await FakeSite().kube.write_status(build_resource().identity, status)
 
 
 class TestFakeKafka(KafkaAdminContract):

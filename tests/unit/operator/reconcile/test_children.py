@@ -136,7 +136,7 @@ async def test_a_refused_deletion_cost_does_not_fail_the_pass() -> None:
 async def test_the_write_mode_changes_after_the_last_old_writer_has_ended() -> None:
     world = await settled()
     world.add_pod("store-7d9f-1", ip="10.0.0.1", is_ready=True)
-    world.kube.change_spec("demo", "store", writeMode="Leader")
+    world.kube.change_spec("demo", "store", writeMode="Leaderless")
     await world.reconcile()
     assert world.write_mode == "ReadOnly"
     assert world.condition("Reconciling").reason == "WriteModeChanging"
@@ -145,7 +145,7 @@ async def test_the_write_mode_changes_after_the_last_old_writer_has_ended() -> N
     assert world.write_mode == "ReadOnly", "a pod of the former mode is there still"
     world.kube.pods.clear()
     await world.reconcile()
-    assert world.write_mode == "Leader"
+    assert world.write_mode == "Leaderless"
     assert world.condition("Ready").reason == "RollingOut"
 
 

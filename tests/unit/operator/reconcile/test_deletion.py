@@ -257,6 +257,7 @@ async def test_a_finalizer_that_may_not_be_set_is_reported_and_no_topic_is_made_
 
 async def test_a_finalizer_that_may_not_be_taken_off_is_reported() -> None:
     world = await settled(spec=DELETE)
+    world.report_owner()
     set_interference(world, failing("write_finalizers", KubeRefused("denied by the policy")))
     world.kube.delete("demo", "store")
     await world.reconcile()
@@ -345,6 +346,7 @@ async def test_deletion_does_not_trust_a_replica_that_may_have_missed_a_take_ove
 
 async def test_a_kept_topic_is_counted_and_reported_in_the_operator_s_namespace():
     world = await settled(spec={"topic": {"reclaimPolicy": "Delete", "allowDataLoss": True}})
+    world.stop_leader()
     world.restart_operator(lease=("ops", "operator"))
     world.kube.delete("demo", "store")
     assert (await world.reconcile()).has_kept_topic

@@ -11,7 +11,7 @@ from sharedlogkv_operator.core.model.conditions import ConditionStatus, parse_co
 from sharedlogkv_operator.core.model.pods import read_template_variables
 from sharedlogkv_operator.reconcile.legacy import MIGRATION_ANNOTATION
 from tests.support.operator.objects import build_resource_body
-from tests.support.operator.world import WRITES, World, failing, never, set_interference, settled
+from tests.support.operator.world import WRITES, World, build_leader_status, failing, never, set_interference, settled
 
 pytestmark = pytest.mark.asyncio
 
@@ -97,6 +97,7 @@ async def start_migration(world):
 
 async def test_old_replicas_serve_until_a_new_one_is_ready():
     world = await running_old_store()
+    world.replicas.statuses["10.0.0.0"] = build_leader_status("store-old-0")
     await start_migration(world)
     await world.reconcile()
     assert count_pods_in_service(world) == 3
@@ -112,6 +113,8 @@ async def test_old_replicas_serve_until_a_new_one_is_ready():
     await world.reconcile()
     assert (world.kube.replica_sets, world.kube.pods) == ([], [])
     assert (world.condition("Ready").reason, world.event_reasons.count("Migrated")) == ("Serving", 1)
+    world.serve()  # A new replica leads.
+    await world.reconcile()
     world.take_writes()
     world.kube.fresh_reads.clear()
     await world.reconcile()

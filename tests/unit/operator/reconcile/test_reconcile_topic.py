@@ -126,6 +126,7 @@ async def test_a_changed_cleanup_policy_of_an_adopted_topic_is_reported_and_left
 
 async def test_a_lost_topic_is_not_created_again_and_the_replicas_stay() -> None:
     world = await settled()
+    world.stop_leader()  # Otherwise it is held as the last copy.
     del world.kafka.topics["demo.store"]
     result = await world.confirm_loss()
     assert not result.backs_off
@@ -145,7 +146,7 @@ async def test_a_replaced_topic_is_not_followed() -> None:
 
 
 async def test_a_lost_topic_is_recreated_once_a_user_accepts_the_loss() -> None:
-    world = await settled(spec=ALLOW_LOSS)
+    world = await settled(spec={**ALLOW_LOSS, "writeMode": "Leaderless"})
     del world.kafka.topics["demo.store"]
     world.annotate({ACCEPT: "id-0"})
     await world.confirm_loss()
@@ -165,7 +166,7 @@ async def test_a_lost_topic_is_recreated_once_a_user_accepts_the_loss() -> None:
 
 
 async def test_a_replaced_topic_is_adopted_once_a_user_accepts_the_loss_of_the_former() -> None:
-    world = await settled(spec=ALLOW_LOSS)
+    world = await settled(spec={**ALLOW_LOSS, "writeMode": "Leaderless"})
     config = world.kafka.topics["demo.store"].config
     world.kafka.add_topic("demo.store", replication_factor=3, config=config)
     world.annotate({ACCEPT: "id-1"})
@@ -220,6 +221,7 @@ async def test_a_second_store_on_the_topic_of_another_is_stalled_and_changes_not
     assert "belongs to SharedLogKV demo/store" in parse_conditions(second)["Ready"].message
     assert set(world.take_writes()) == {"write_secret", "write_status", "post_event"}
     world.kube.delete("demo", "store")
+    world.stop_leader()
     await world.reconciler.reconcile("demo", "two")
     assert world.kube.resources["demo", "two"]["status"]["topic"]["id"] == "id-1"
 
@@ -303,6 +305,7 @@ async def test_a_resource_that_is_not_bound_says_why_the_others_cannot_be_listed
 @pytest.mark.parametrize("reason", ["TopicLost", "TopicReplaced"])
 async def test_accepting_a_loss_needs_allow_data_loss(reason: str) -> None:
     world = await settled()
+    world.stop_leader()  # Otherwise it is held as the last copy.
     del world.kafka.topics["demo.store"]
     if reason == "TopicReplaced":
         world.kafka.add_topic("demo.store", replication_factor=3, config=FIT)

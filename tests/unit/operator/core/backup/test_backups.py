@@ -24,7 +24,7 @@ from tests.support.operator.jobs import (
     waiting,
 )
 from tests.support.operator.objects import build_resource
-from tests.support.operator.world import failing, set_interference, settled
+from tests.support.operator.world import LEADER, failing, set_interference, settled
 
 HOUR = 3600
 
@@ -65,7 +65,7 @@ async def test_the_status_shows_the_newest_good_backup_and_keeps_it_when_the_job
         },
     }
     world.take_writes()
-    world.kube.pods.clear()
+    world.kube.pods = [pod for pod in world.kube.pods if pod["metadata"]["name"] == LEADER]
     for job in (None, second, first):
         if job is not None:
             world.kube.remove(job, orphan=False)

@@ -87,6 +87,7 @@ async def test_a_store_whose_replicas_do_not_answer_is_not_ready_and_gets_no_job
     world.create(spec=BOOTSTRAP)
     await world.reconcile()
     world.serve()
+    world.replicas.statuses.clear()
     assert await judge(world) == ("False", "Restoring")
     assert find_job(world) is None
 

@@ -29,7 +29,7 @@ async def test_the_rollout_s_settings_reach_the_deployment_and_change_no_pod():
     assert spec["template"] == template
 
 
-@pytest.mark.parametrize("change", [{"image": "other"}, {"writeMode": "Leader"}])
+@pytest.mark.parametrize("change", [{"image": "other"}, {"writeMode": "Leaderless"}])
 async def test_no_replica_stops_for_a_successor_that_could_not_read_the_topic(change):
     world = await settled(spec={"rollout": IN_PLACE})
     template = copy.deepcopy(world.deployment["spec"]["template"])

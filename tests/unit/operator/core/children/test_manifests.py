@@ -33,7 +33,7 @@ def test_a_replica_gets_its_log_topic_id_write_mode_and_name() -> None:
     environment = {item["name"]: item for item in pod_spec()["containers"][0]["env"]}
     assert environment["SLKV_REPLICA_LOG"]["value"] == "kafka://kafka:9092/demo.store"
     assert environment["SLKV_REPLICA_TOPIC_ID"]["value"] == "topic-1"
-    assert environment["SLKV_REPLICA_WRITE_MODE"]["value"] == "Leaderless"
+    assert environment["SLKV_REPLICA_WRITE_MODE"]["value"] == "Leader"
     assert environment["SLKV_REPLICA_NAME"]["valueFrom"]["fieldRef"]["fieldPath"] == "metadata.name"
 
 

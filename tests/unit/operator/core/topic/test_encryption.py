@@ -36,7 +36,9 @@ def report(world, reason="Serving", *, key="a", loaded="a", needed="a", ips=(FIR
     keys = key and {"key": refer(key)[0], "loadedKeys": refer(loaded), "neededKeys": refer(needed)}
     document = {"ready": reason == "Serving", "reason": reason, "message": "", "log": {"lagSeconds": 0}}
     document |= {"features": ["encryption"], "encryption": keys}
-    world.replicas.statuses |= dict.fromkeys(ips, parse_replica_status(document | fields))
+    for ip in ips:
+        leader = {"role": "leader" if ip == FIRST else "follower", "leaseHolds": True, "name": "store-1-a", "term": 1}
+        world.replicas.statuses[ip] = parse_replica_status(document | {"leader": leader | {"refusal": None}} | fields)
 
 
 async def replace_pods(world, reason="Serving", **reported):
@@ -231,7 +233,7 @@ async def test_a_store_stays_encrypted_without_the_field_and_in_another_write_mo
     await change(world, encryption=None)
     assert_ready(world, "NewTopicNeeded", COMMAND)
     del world.body["status"]
-    await change(world, writeMode="Leader")
+    await change(world, writeMode="Leaderless")
     assert (applied(world), world.write_mode) == ("keys/a", "ReadOnly")
 
 

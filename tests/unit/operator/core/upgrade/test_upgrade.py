@@ -132,8 +132,8 @@ async def test_an_earlier_change_outside_the_deployment_does_not_skip_the_wait(w
 
 
 async def test_the_second_step_of_a_write_mode_change_does_not_wait(world: World) -> None:
-    world.kube.change_spec("demo", "store", writeMode="Leader")
-    for mode in ("ReadOnly", "Leader"):
+    world.kube.change_spec("demo", "store", writeMode="Leaderless")
+    for mode in ("ReadOnly", "Leaderless"):
         await reconcile(world)
         assert world.write_mode == mode
         world.serve()
