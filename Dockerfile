@@ -40,6 +40,7 @@ RUN [ "$COMPILE" != 0 ] || exit 0; \
 # Compiling takes minutes. This layer stays cached when only the operator changes.
 COPY setup.py ./
 COPY client/sharedlogkv/*.py client/sharedlogkv/
+COPY client/sharedlogkv/api client/sharedlogkv/api
 COPY client/sharedlogkv/inputs client/sharedlogkv/inputs
 COPY client/sharedlogkv/network client/sharedlogkv/network
 COPY server-common server-common

@@ -14,10 +14,15 @@ data:
       return { status = code, message = condition.reason .. ": " .. condition.message }
     end
 
-    -- NoLeader is not in this list, because each new store has that reason for a moment.
+    -- `make generate` writes this list. NoLeader is not in it, because each new store has that reason for a moment.
     local outages = {
-      ForeignTransaction = true, IdempotencyWindowFull = true, LeaderUnreachable = true, LogUnavailable = true,
-      Overloaded = true, ServiceUnusable = true, WritesFailing = true,
+      ForeignTransaction = true,
+      IdempotencyWindowFull = true,
+      LeaderUnreachable = true,
+      LogUnavailable = true,
+      Overloaded = true,
+      ServiceUnusable = true,
+      WritesFailing = true,
     }
 
     if status.observedGeneration == obj.metadata.generation then

@@ -8,6 +8,7 @@
 | the version in the code, the chart, the Dockerfile, the OpenAPI document and the docs | pyproject.toml |
 | the chart's copy of the CRD | crds/ |
 | dist/install.yaml | the chart |
+| the outages in dist/argocd-health.yaml | `sharedlogkv/api/reasons.py` |
 | `messages_pb2.py` and `messages_pb2.pyi` in the replica's `etcd_api/` | `messages.proto` beside them |
 | the pages in docs/reference/ | see `reference/` |
 | tables between `<!-- generated: NAME -->` and `<!-- end -->` | see `tables.py`, `runbook.py` and `performance.py` |
@@ -20,7 +21,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from tools.generate import install_manifest, performance, protobuf_modules, reference, runbook
+from tools.generate import argocd_health, install_manifest, performance, protobuf_modules, reference, runbook
 from tools.generate.tables import TABLES
 from tools.project import CHART, CRD, REPOSITORY, VERSION
 from tools.testbed import build, machine, steps
@@ -61,6 +62,7 @@ def derive_files() -> Iterator[tuple[Path, str]]:
         yield REPOSITORY / name, fill_tables((REPOSITORY / name).read_text())
     for name, render in reference.PAGES.items():
         yield REPOSITORY / name, render()
+    yield argocd_health.PATH, argocd_health.fill_outages(argocd_health.PATH.read_text())
     yield from protobuf_modules.compile_schema()
     yield CHART / "files/crds" / CRD.name, CRD.read_text()
     helm = steps.helm()

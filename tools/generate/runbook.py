@@ -1,15 +1,19 @@
-"""The tables of docs/operations.md: the plugin's advice, and the operator's list of outages."""
+"""The tables of docs/operations.md: the advice for each reason, and the list of outages."""
 
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Final
 
-from sharedlogkv.cli.plugin.advice import TABLES, Step
-from sharedlogkv_operator.core.status.availability import OUTAGES
+from sharedlogkv.api.reasons import OUTAGES, Reason, Table
+from sharedlogkv.cli.plugin.advice import SCALING_STEPS, STEPS, Step
 from tools.generate.markdown import format_table
 
 _CHANGING_VERBS: Final = ("annotate", "backup", "rescue", "restart", "resume")
 """A row has only a command that solves its problem. Those that show details or open an editor would fill the page."""
+
+
+def _format_reasons(table: Table) -> str:
+    return _format_advice({reason: STEPS[reason] for reason in Reason if reason.row.table is table})
 
 
 def _format_advice(steps: Mapping[str, Step]) -> str:
@@ -27,10 +31,11 @@ def _format_step(step: Step) -> str:
 
 def _format_outages() -> str:
     rows = [(f"[{reason.value}](#{reason.value.lower()})", *cells) for reason, cells in OUTAGES.items()]
-    return format_table(("Reason", "Requests that fail", "State"), rows)
+    return format_table(("Reason", "Requests that fail", "State"), sorted(rows, key=lambda row: row[1]))
 
 
 BLOCKS: Final[Mapping[str, Callable[[], str]]] = {
     "outages": _format_outages,
-    **{f"advice on {name}": partial(_format_advice, steps) for name, steps in TABLES.items()},
+    "advice on scaling": partial(_format_advice, SCALING_STEPS),
+    **{f"advice on {table.value}": partial(_format_reasons, table) for table in Table},
 }

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import Final
 
-from sharedlogkv.api.reasons import Reason
+from sharedlogkv.api.reasons import Mark, Reason, select
 from sharedlogkv_operator.core.model.backup_status import Backup
 from sharedlogkv_operator.core.model.conditions import Condition
 from sharedlogkv_operator.core.model.outcome import Outcome
@@ -17,24 +17,7 @@ BUSY_SECONDS: Final = 1.0
 ANNOTATION_RETRY_SECONDS: Final = 1.0
 """Delay between two attempts at a request that was made with an annotation."""
 
-RETRY_REASONS: Final = frozenset(
-    {
-        Reason.KAFKA_UNAVAILABLE,
-        Reason.SECRET_INVALID,
-        Reason.SERVICE_ACCOUNT_INVALID,
-        Reason.KAFKA_LOGIN_FAILED,
-        Reason.KAFKA_ACCESS_DENIED,
-        Reason.KAFKA_REFUSED,
-        Reason.KUBE_UNAVAILABLE,
-        Reason.NOT_ENOUGH_BROKERS,
-        Reason.TOPIC_ABSENT,
-        Reason.TOPIC_CLAIMED,
-        Reason.TOPIC_NOT_ADOPTED,
-        Reason.CHILD_REFUSED,
-        Reason.LEADERSHIP_REFUSED,
-        Reason.WRITES_REFUSED,
-    }
-)
+RETRY_REASONS: Final = frozenset(select(Mark.RETRY))
 """Problems that are retried with a back-off."""
 
 

@@ -15,6 +15,7 @@ The replica sends no test writes, so it knows of failing appends only while clie
 
 from typing import Final
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget, Shortage
 from sharedlogkv_replica.core.health.streak import Streak
@@ -63,7 +64,7 @@ class RefusalMonitor:
         self._window = window
         self._streaks = {
             reason: Streak(lasting_seconds=LASTING_SECONDS, gap_seconds=GAP_SECONDS, hold_seconds=HOLD_SECONDS)
-            for reason in ("StoreFull", "WritesFailing", "IdempotencyWindowFull", "Overloaded")
+            for reason in (Reason.STORE_FULL, Reason.WRITES_FAILING, Reason.IDEMPOTENCY_WINDOW_FULL, Reason.OVERLOADED)
         }
         self._appends = Streak(
             lasting_seconds=APPENDS_LASTING_SECONDS, gap_seconds=APPENDS_HOLD_SECONDS, hold_seconds=APPENDS_HOLD_SECONDS
@@ -82,7 +83,7 @@ class RefusalMonitor:
     def is_memory_short(self) -> bool:
         """True if the measured memory makes the replica refuse writes or connections."""
         least = Shortage.MILD if self._refuses_connections else Shortage.CRITICAL
-        return self._budget.shortage >= least or bool(self._streaks["StoreFull"].message)
+        return self._budget.shortage >= least or bool(self._streaks[Reason.STORE_FULL].message)
 
     def sample(self, *, refused_connections: int, is_at_connection_limit: bool) -> None:
         """Note the present state. Call it regularly. `refused_connections` is the number since the start."""
@@ -94,14 +95,16 @@ class RefusalMonitor:
         self._refuses_connections = still_refuses or refused_connections > self._refused_connections
         self._sampled_at, self._refused_connections = now, refused_connections
         shedding = _SHEDDING if self._shedder.share else ""
-        streaks["Overloaded"].note(_NO_CONNECTIONS if self._refuses_connections else shedding, now)
+        streaks[Reason.OVERLOADED].note(_NO_CONNECTIONS if self._refuses_connections else shedding, now)
         if committer is None:
             return
         is_critical, is_leader = self._budget.shortage >= Shortage.CRITICAL, self._path.leader_view.role is Role.LEADER
-        streaks["StoreFull"].note(_NO_MEMORY if is_critical and self._plans_writes() else "", now)
-        streaks["IdempotencyWindowFull"].note(_NO_REQUEST_IDS if is_leader and self._window.is_full else "", now)
+        streaks[Reason.STORE_FULL].note(_NO_MEMORY if is_critical and self._plans_writes() else "", now)
+        streaks[Reason.IDEMPOTENCY_WINDOW_FULL].note(_NO_REQUEST_IDS if is_leader and self._window.is_full else "", now)
         before, self._throttled_writes = self._throttled_writes, committer.queue.counters.throttle_refused
-        streaks["WritesFailing"].note(committer.queue.throttle_warning if self._throttled_writes > before else "", now)
+        streaks[Reason.WRITES_FAILING].note(
+            committer.queue.throttle_warning if self._throttled_writes > before else "", now
+        )
         if (full_writes := committer.queue.counters.store_full) > self._full_writes:
             self._full_writes, self._full_until = full_writes, now + FULL_HOLD_SECONDS
         if self._path.leader_mode is None:
@@ -116,21 +119,21 @@ class RefusalMonitor:
         self._appends.note(f"its last writes have failed: {failure}" if is_new else "", now)
         self._failure, self._position = failure, position
 
-    def describe(self) -> dict[str, str]:
+    def describe(self) -> dict[Reason, str]:
         """Return the lasting refusals: messages by reason."""
         state, transaction = self._follower.state, self._follower.open_transaction
         if not state.readiness.ready:
             return {}
         refusals = {reason: streak.message for reason, streak in self._streaks.items()}
         if self._plans_writes() and self._is_full():
-            refusals["StoreFull"] = refusals["StoreFull"] or _FULL
+            refusals[Reason.STORE_FULL] = refusals[Reason.STORE_FULL] or _FULL
         if self._appends.message:
-            reason = "WritesRefused" if isinstance(self._failure, LogRefused) else "WritesFailing"
+            reason = Reason.WRITES_REFUSED if isinstance(self._failure, LogRefused) else Reason.WRITES_FAILING
             refusals[reason] = self._appends.message
         if self._path.committer is not None and not state.follows_log:
-            refusals["WritesFailing"] = f"it no longer follows the log: {state.detached_by}"
+            refusals[Reason.WRITES_FAILING] = f"it no longer follows the log: {state.detached_by}"
         if self._path.committer is not None and transaction.seconds >= LASTING_SECONDS:
-            refusals["ForeignTransaction"] = transaction.reason
+            refusals[Reason.FOREIGN_TRANSACTION] = transaction.reason
         return {reason: message for reason, message in refusals.items() if message}
 
     def _plans_writes(self) -> bool:

@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import Final
 
 from sharedlogkv import __version__
+from sharedlogkv.api import reasons
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core import records
 from sharedlogkv_replica.core.control_records import Ownership
@@ -385,9 +386,9 @@ class Replica:
         """Return the maximum age of the oldest record that the map has not applied; 0 if no such record is known."""
         return round(self.follower.lag_seconds(clock.unix_ms()) * 1000)
 
-    def warnings(self) -> dict[str, str]:
+    def warnings(self) -> dict[reasons.Reason, str]:
         """Return the problems that need manual action: messages by reason, the gravest first."""
-        warnings: dict[str, str] = {}
+        warnings: dict[reasons.Reason, str] = {}
         for part in (self.log_monitor, self.repairer, self.follower, self.write_path):
             for reason, message in part.warnings().items():
                 if message:

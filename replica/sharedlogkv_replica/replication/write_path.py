@@ -5,6 +5,7 @@ import contextlib
 from collections.abc import Callable
 from typing import Any, Final
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_replica.aio import idle
 from sharedlogkv_replica.aio.completion import CompletionQueue, fail
 from sharedlogkv_replica.core.control_records import QUOTAS_VERSION
@@ -93,7 +94,7 @@ class WritePath:
         """See `Replica`. Raises `TimeoutError` instead of `WaitTimeout`."""
         raise LogRefused("this replica is read-only, and a linearizable read needs a barrier in the log")
 
-    def warnings(self) -> dict[str, str]:
+    def warnings(self) -> dict[Reason, str]:
         """See `Replica`. A message may be empty."""
         return {}
 
@@ -162,13 +163,13 @@ class _AppendingPath(WritePath):
             return LogUnavailable(f"{state.detached_by}; do not restart the replica; nothing was written")
         return find_stop_error(state, transaction) if state.are_writes_stopped else None
 
-    def warnings(self) -> dict[str, str]:
+    def warnings(self) -> dict[Reason, str]:
         stopped = STOPPED if self._state.are_writes_stopped else ""
         return {
-            "WritesRefused": self.barrier_committer.fence_gate.refusal,
-            "WritesUnfenced": self.barrier_committer.fence_gate.warning,
-            "WritesStopped": stopped,
-            "WritesThrottled": self.committer.queue.throttle_warning,
+            Reason.WRITES_REFUSED: self.barrier_committer.fence_gate.refusal,
+            Reason.WRITES_UNFENCED: self.barrier_committer.fence_gate.warning,
+            Reason.WRITES_STOPPED: stopped,
+            Reason.WRITES_THROTTLED: self.committer.queue.throttle_warning,
         }
 
     @property
@@ -248,10 +249,10 @@ class _LeaderPath(_AppendingPath):
                 self.leader_mode.read_index, self.barrier_committer.barrier, leader_seconds=seconds
             )
 
-    def warnings(self) -> dict[str, str]:
-        warnings = super().warnings() | {"LeaderUnreachable": self.leader_mode.unreachable_warning}
+    def warnings(self) -> dict[Reason, str]:
+        warnings = super().warnings() | {Reason.LEADER_UNREACHABLE: self.leader_mode.unreachable_warning}
         if self._state.store.quotas.all and self._state.leader_version < QUOTAS_VERSION and self.has_leader():
-            warnings["QuotasNotEnforced"] = (
+            warnings[Reason.QUOTAS_NOT_ENFORCED] = (
                 "the leader runs an earlier release, which ignores quotas; complete the rollout, or transfer the "
                 "leadership to an upgraded replica"
             )

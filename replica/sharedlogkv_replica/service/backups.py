@@ -5,6 +5,7 @@ from typing import Final, NamedTuple, final
 
 from msgspec.structs import replace
 
+from sharedlogkv.api.reasons import Mark, select
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import FutureLike
 from sharedlogkv_replica.aio.tasks import start_task
@@ -39,7 +40,7 @@ from sharedlogkv_replica.service.state import StoreState
 from sharedlogkv_replica.service.transaction_rights import build_command
 from sharedlogkv_replica.service.users import Users
 
-_MISSING_KEYS_WARNINGS: Final = ("TopicLost", "BeginningLost", "LogDamaged", "RecordLost", "MapDiffers", "WritesLost")
+_MISSING_KEYS_WARNINGS: Final = select(Mark.LACKS_KEYS)
 _CANNOT_CLOSE: Final = (
     "AuthEnable had closed the backup's store, and here nobody could log in as an admin, because {}; restore into a "
     "store with spec.access or an access file, or add --no-users, which leaves the data open to all"
@@ -122,7 +123,7 @@ class Backups:
     def describe_source(self) -> BackupSource:
         """Return the store as a backup names it. The caller has passed `count_keys`."""
         warnings = self._replica.warnings()
-        problem = next((reason for reason in _MISSING_KEYS_WARNINGS if reason in warnings), "")
+        problem = next((reason.value for reason in _MISSING_KEYS_WARNINGS if reason in warnings), "")
         return BackupSource(
             self._replica.identity, self._replica.state.parts.restore, problem, describe_map(self._replica)
         )

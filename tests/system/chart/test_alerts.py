@@ -5,9 +5,8 @@ from pathlib import Path
 
 import yaml
 
-from sharedlogkv.api.reasons import Reason
+from sharedlogkv.api.reasons import OUTAGES, Reason
 from sharedlogkv_operator.core.model.conditions import CONDITION_TYPES
-from sharedlogkv_operator.core.status.availability import OUTAGES
 from tests.support.cluster.promtool import run_promtool
 from tools.commands import run
 from tools.project import CHART, REPOSITORY

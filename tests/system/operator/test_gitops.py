@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from sharedlogkv.api.reasons import STALLED, Reason
+from sharedlogkv.api.reasons import LOG_WARNINGS, STALLED, Reason
 from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.leader import Leader, Leadership
 from sharedlogkv_operator.core.model.outcome import Outcome
-from sharedlogkv_operator.core.model.replica_warnings import LOG_WARNINGS, ReplicaWarning
+from sharedlogkv_operator.core.model.replica_warnings import ReplicaWarning
 from sharedlogkv_operator.core.model.resource import WriteMode, parse_resource
 from sharedlogkv_operator.core.status.health import derive_conditions
 from sharedlogkv_operator.core.status.status import build_status

@@ -24,7 +24,7 @@ from tools.generate.markdown import (
     format_value,
     name_series,
 )
-from tools.generate.reference.docstrings import describe_members, read_constants, read_section, read_source
+from tools.generate.reference.docstrings import describe_members, read_constants, read_section
 from tools.project import CRD
 
 Schema = Mapping[str, Any]
@@ -90,9 +90,8 @@ def render() -> str:
 
 
 def group_reasons() -> dict[str, list[str]]:
-    """Return all reasons of conditions by situation. The comments in `Reason` name the situations."""
-    groups = re.findall(r'^    # (.+)\n((?:    \w+ = ".+\n)+)', read_source(reasons.__name__), re.MULTILINE)
-    return {text: re.findall(r'= "(\w+)"', lines) for text, lines in groups} | {
+    """Return all reasons of conditions by situation."""
+    return {kind.value: [reason.value for reason in reasons.select(kind)] for kind in reasons.Kind} | {
         "A rule of the autoscaler has decided.": [rule.value for rule in Rule],
         "A limit holds the autoscaler back.": [limit.value for limit in Limit],
         "The autoscaler reports its state.": [reason.value for reason in reasons.ScalingReason],

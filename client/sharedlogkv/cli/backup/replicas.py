@@ -11,6 +11,7 @@ from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple, Self
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.client import StoreError, Unavailable
@@ -47,7 +48,10 @@ class MapState:
     def parse(cls, present: Present) -> Self:
         """Parse an answer of `GET /v1/backup`. Earlier releases name only a problem."""
         summary, (log_id, _) = present.document, parse_token(present.token)
-        state = summary.get("map") or {"complete": summary.get("problem", "") in ("", "WritesLost"), "lastCopy": False}
+        state = summary.get("map") or {
+            "complete": summary.get("problem", "") in ("", Reason.WRITES_LOST),
+            "lastCopy": False,
+        }
         return cls(log_id, summary["revision"], state["complete"], state["lastCopy"], summary.get("position", 0))
 
     def is_better_than(self, other: "MapState") -> bool:

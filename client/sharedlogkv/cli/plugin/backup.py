@@ -7,6 +7,7 @@ import secrets
 from collections.abc import Sequence
 from typing import Final
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.discovery import RESOURCE, StoreResource, find_store, warn_of_unused_credentials
 from sharedlogkv.cli.plugin.kubectl import Kubectl, Manifest
@@ -57,7 +58,7 @@ async def _check_cron_job(store: StoreResource) -> None:
     if re.findall(r"--recipient=(\w+)", json.dumps(found[0]["spec"])) != recipients:
         problem = f"the CronJob {store.name} does not follow spec.backup.recipients yet"
         raise CommandFailed(f"{problem}; try again, or see `kubectl slkv status {store.name}`", ExitStatus.UNAVAILABLE)
-    if (condition := find_condition(store.manifest, "BackedUp")).get("reason") == "BackupNotScheduled":
+    if (condition := find_condition(store.manifest, "BackedUp")).get("reason") == Reason.BACKUP_NOT_SCHEDULED:
         streams.note(f"warning: {condition['message']}")
 
 

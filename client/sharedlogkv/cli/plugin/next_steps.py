@@ -6,16 +6,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
-from sharedlogkv.cli.plugin.advice import (
-    CREATION_STEPS,
-    EDIT,
-    LIST_OPERATORS,
-    POD_STEPS,
-    RESCUE,
-    SCALING_STEPS,
-    STEPS,
-    Step,
-)
+from sharedlogkv.api.reasons import EDIT, LIST_OPERATORS, RESCUE, Reason
+from sharedlogkv.cli.plugin.advice import CREATION_STEPS, POD_STEPS, SCALING_STEPS, STEPS, Step
 from sharedlogkv.cli.plugin.report import Report
 
 RUNBOOK: Final = "docs/operations.md"
@@ -32,7 +24,7 @@ _QUOTA: Final = Step(
     f"{RUNBOOK}#sharedlogkvquotanearlyfull",
 )
 
-_WAITING_REASONS: Final = ("ReplicasNotReady", "RollingOut", "RolloutStalled", "ScalingDown")
+_WAITING_REASONS: Final = (Reason.REPLICAS_NOT_READY, Reason.ROLLING_OUT, Reason.ROLLOUT_STALLED, Reason.SCALING_DOWN)
 
 _ROLLOUT_STEPS: Final = (POD_STEPS["Unschedulable"], CREATION_STEPS["quota"])
 """These steps advise a change of `spec.rollout`, which the operator overrides while it raises the memory."""
@@ -48,7 +40,7 @@ _REPEATING_CONDITIONS: Final = (
 )
 """These conditions repeat another one, or have a rule of their own."""
 
-_HEALTHY_REASONS: Final = ("Serving", "TopicBound", "Elected", "BackupSucceeded", "BackupPending")
+_HEALTHY_REASONS: Final = frozenset(reason for reason in Reason if not reason.row.advice)
 
 _SCALING_PROBLEMS: Final = frozenset(
     {("ScalingActive", "False"), ("ScalingLimited", "True"), ("ScalingEffective", "False")}
@@ -83,18 +75,18 @@ def _find_steps(report: Report) -> Iterator[Step]:
     pod_steps = [POD_STEPS[replica.state] for replica in report.replicas or () if replica.state in POD_STEPS]
     pod_steps += _find_creation_steps(report)
     if (last_copy := report.find_condition("LastCopy")) is not None:
-        if last_copy.reason == "EncryptionKeyMissing":  # The key's return makes a rescue needless.
+        if last_copy.reason == Reason.ENCRYPTION_KEY_MISSING:  # The key's return makes a rescue needless.
             yield _link_runbook(last_copy.reason)
         backup = replace(_LAST_COPY, command="kubectl slkv backup {name} FILE --consistency eventual {options}")
         yield backup if report.write_mode == "ReadOnly" else _LAST_COPY
     for reason in _find_reasons(report):
         if not (pod_steps and reason in _WAITING_REASONS):  # Waiting would not help.
             yield _link_runbook(reason)
-    if any(condition.reason == "MemoryUnavailable" for condition in report.conditions):
+    if any(condition.reason == Reason.MEMORY_UNAVAILABLE for condition in report.conditions):
         pod_steps = [step for step in pod_steps if step not in _ROLLOUT_STEPS]
     yield from (replace(step, runbook=f"{RUNBOOK}#replicasnotready") for step in pod_steps)
     if any(replica.digest == "differs" for replica in report.replicas or ()):  # The conditions may not show it yet.
-        yield _link_runbook("MapDiffers")
+        yield _link_runbook(Reason.MAP_DIFFERS)
     for replica in report.replicas or ():  # A condition has only one reason, and the operator may be down.
         yield from (_link_runbook(warning.reason) for warning in replica.warnings)
     if _is_ready_outdated(report):
@@ -131,7 +123,7 @@ def _find_creation_steps(report: Report) -> list[Step]:
 def _is_ready_outdated(report: Report) -> bool:
     """Return True if `Ready` says that the store serves, but a replica or the leader is missing."""
     ready = report.find_condition("Ready")
-    if ready is None or ready.reason != "Serving" or not report.reconciled or report.replicas is None:
+    if ready is None or ready.reason != Reason.SERVING or not report.reconciled or report.replicas is None:
         return False
     reported_ready = int((report.replica_summary or "0").partition("/")[0])
     lacks_leader = report.write_mode == "Leader" and report.leader is None and report.data is not None
@@ -141,13 +133,13 @@ def _is_ready_outdated(report: Report) -> bool:
 def _find_reasons(report: Report) -> Iterator[str]:
     """Yield the reasons that need advice. Consequences of another problem are left out."""
     if report.deleting:
-        yield "Deleting"
+        yield Reason.DELETING
         return
     if not report.reconciled:
-        yield "Progressing"
+        yield Reason.PROGRESSING
         return
     # In a store that is not ready, these reasons only follow from the problem that `Ready` names.
-    consequences = ("Progressing", "ReplicasNotReady", "LeaderUnknown", "Restoring")
+    consequences = (Reason.PROGRESSING, Reason.REPLICAS_NOT_READY, Reason.LEADER_UNKNOWN, Reason.RESTORING)
     ready = report.find_condition("Ready")
     is_ready = ready is not None and ready.status == "True"
     others = [each.type for each in report.conditions if each.type not in _FIRST_CONDITIONS + _REPEATING_CONDITIONS]
@@ -157,6 +149,6 @@ def _find_reasons(report: Report) -> Iterator[str]:
             continue
         if condition is ready or condition.reason not in consequences or is_ready:
             yield condition.reason
-    is_held = report.find_condition("LastCopy") or (ready and ready.reason in ("BeginningLost", "Rescuing"))
+    is_held = report.find_condition("LastCopy") or (ready and ready.reason in (Reason.BEGINNING_LOST, Reason.RESCUING))
     if report.suspended and not is_held:  # The replicas still run then.
-        yield "Suspended"
+        yield Reason.SUSPENDED

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Any, Final
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv.cli.plugin.advice import Step
 from sharedlogkv.cli.plugin.report import Backup, Condition, Quota, Replica, Report, ResourceEvent, Start
 from sharedlogkv.cli.terminal.text import (
@@ -113,7 +114,7 @@ def _summarize(report: Report) -> str:
         return "Not reconciled: the operator has not seen this store yet"
     if not report.reconciled:
         return "Not reconciled: the conditions describe an earlier spec"
-    if ready.reason == "Suspended":
+    if ready.reason == Reason.SUSPENDED:
         return "Suspended: no replica runs"
     summary = {"True": "Ready", "False": "Not ready"}.get(ready.status, "Unknown")
     replicas = "" if report.replica_summary is None else f", {report.replica_summary} replicas ready"

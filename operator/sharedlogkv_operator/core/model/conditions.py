@@ -6,9 +6,8 @@ from datetime import datetime
 from enum import Enum
 from typing import Final
 
-from sharedlogkv.api.reasons import Reason
+from sharedlogkv.api.reasons import Kind, Mark, Reason, select
 from sharedlogkv_operator.core.json_fields import JsonObject
-from sharedlogkv_operator.core.model.replica_warnings import LOG_WARNINGS
 
 TOPIC_NOTICES: Final = ("TopicLimited", "TopicUnverified")
 """The conditions about the settings of a usable topic. They exist only while they are True."""
@@ -61,17 +60,7 @@ CONDITION_TYPES: Final = {
 }
 """The conditions that the operator writes, each with the meaning of True. All others belong to other programs."""
 
-TOPIC_USABLE: Final = frozenset(
-    {
-        Reason.TOPIC_BOUND,
-        Reason.REPLICATION_FACTOR_LOW,
-        Reason.TOPIC_DRIFTED,
-        Reason.SETTINGS_REVERTED,
-        Reason.PARTITIONS_ADDED,
-        Reason.FOREIGN_RECORDS,
-        *LOG_WARNINGS,
-    }
-)
+TOPIC_USABLE: Final = frozenset(select(Mark.USABLE, Kind.LOG))
 """The reasons with which `TopicReady` is True."""
 
 

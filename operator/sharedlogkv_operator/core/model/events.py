@@ -6,7 +6,7 @@ from datetime import datetime
 from enum import Enum
 from typing import Final
 
-from sharedlogkv.api.reasons import Reason
+from sharedlogkv.api.reasons import Kind, Mark, Reason, select
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.json_fields import get_object
 from sharedlogkv_operator.core.model.conditions import (
@@ -73,27 +73,7 @@ class EventReason(Enum):
     """Warning: the replicas use another CA. Clients without it can't connect."""
 
 
-NORMAL_REASONS: Final = frozenset(
-    reason.value
-    for reason in (
-        Reason.SERVING,
-        Reason.UPGRADE_PENDING,
-        Reason.TOPIC_BOUND,
-        Reason.ROLLING_OUT,
-        Reason.SCALING_DOWN,
-        Reason.SUSPENDED,
-        Reason.PAUSED,
-        Reason.PLANNING,
-        Reason.ELECTED,
-        Reason.WRITE_MODE_CHANGING,
-        Reason.ENCRYPTION_KEY_PENDING,
-        Reason.CHILD_TERMINATING,
-        Reason.DELETING,
-        Reason.RESTORING,
-        Reason.RESCUING,
-        Reason.BACKUP_SUCCEEDED,
-    )
-)
+NORMAL_REASONS: Final = frozenset(select(Kind.NORMAL, Kind.CHANGE)) - {Reason.NO_LEADER}
 """A change to any other reason is a warning."""
 
 CONDITIONS_WITH_EVENTS: Final = (
@@ -109,7 +89,7 @@ CONDITIONS_WITH_EVENTS: Final = (
     *STEP_NOTICES,
 )
 
-SILENT_REASONS: Final = frozenset({Reason.PROGRESSING.value, Reason.LEADER_UNKNOWN.value, Reason.BACKUP_PENDING.value})
+SILENT_REASONS: Final[frozenset[str]] = frozenset(select(Mark.SILENT))
 """A change to these reasons has no event."""
 
 BINDING_ACTIONS: Final = frozenset({EventReason.TOPIC_CREATED.value, EventReason.TOPIC_ADOPTED.value})

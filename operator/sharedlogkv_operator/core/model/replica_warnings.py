@@ -4,40 +4,7 @@ from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from sharedlogkv.api.reasons import Reason
-
-LOG_WARNINGS: Final = (
-    Reason.RECORD_LOST,
-    Reason.DELETIONS_MAY_BE_MISSING,
-    Reason.MAP_DIFFERS,  # The two problems above can cause it.
-    Reason.FOREIGN_TRANSACTION,
-    Reason.COPY_INCOMPLETE,
-    Reason.TOKEN_UNAVAILABLE,
-    Reason.WRITES_LOST,  # It stays for a day, so it must not hide the problems above.
-    Reason.WRITES_THROTTLED,
-    Reason.FORGED_RECORDS,
-    Reason.RECORDS_LEFT_OUT,
-    Reason.WRITES_UNFENCED,
-)
-"""Problems of the log, the gravest first."""
-
-WARNING_REASONS: Final = (
-    Reason.TOPIC_LOST,
-    Reason.BEGINNING_LOST,
-    Reason.LOG_DAMAGED,
-    Reason.ENCRYPTION_KEY_MISSING,
-    Reason.WRITES_REFUSED,
-    *LOG_WARNINGS,
-    Reason.LEADER_UNREACHABLE,
-    Reason.WRITES_STOPPED,
-    Reason.LOG_UNAVAILABLE,
-    Reason.WRITES_FAILING,
-    Reason.STORE_FULL,
-    Reason.IDEMPOTENCY_WINDOW_FULL,
-    Reason.OVERLOADED,
-    Reason.QUOTAS_NOT_ENFORCED,
-    Reason.UNKNOWN_WARNING,
-)
+from sharedlogkv.api.reasons import BY_RANK, Reason
 
 OUTAGE_GRACE_SECONDS: Final = 10
 """A shorter time without a leader or without Kafka does not count as an outage.
@@ -70,7 +37,7 @@ class MapReport:
 def parse_warnings(reported: Iterable[tuple[str, str]]) -> dict[Reason, str]:
     """Return the messages by reason. The reasons of a newer replica go into the message of `UnknownWarning`."""
     messages = dict(reported)
-    warnings = {reason: messages.pop(reason.value) for reason in WARNING_REASONS if reason.value in messages}
+    warnings = {reason: messages.pop(reason) for reason in BY_RANK if reason in messages}
     if messages:
         warnings[Reason.UNKNOWN_WARNING] = "; ".join(f"{name}: {text}" for name, text in sorted(messages.items()))
     return warnings
@@ -86,7 +53,7 @@ def select_warnings(
     `UnknownWarning` may stand for several problems, so each of its messages is returned.
     """
     warnings = []
-    for reason in WARNING_REASONS:
+    for reason in sorted(set().union(*messages_by_pod.values()), key=BY_RANK.index):
         pods = [pod for pod, messages in messages_by_pod.items() if reason in messages]
         pods_by_message: dict[str, str] = {}
         for pod in sorted(pod for pod in pods if reason is not Reason.LEADER_UNREACHABLE or pod in ready_pods):

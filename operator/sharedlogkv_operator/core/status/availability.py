@@ -1,4 +1,4 @@
-"""Derives the condition `Available`. `OUTAGES` lists all states in which clients can't read or write."""
+"""Derives the condition `Available`. `reasons.OUTAGES` lists all states in which clients can't read or write."""
 
 from dataclasses import replace
 from typing import Final
@@ -18,30 +18,6 @@ from sharedlogkv_operator.core.model.resource import WriteMode
 from sharedlogkv_operator.core.status.fullness import STORE_FULL, is_full
 from sharedlogkv_operator.core.status.leader_elected import judge_leader
 from sharedlogkv_operator.core.status.previous import Previous
-
-OUTAGES: Final = {
-    Reason.SUSPENDED: ("all", "`spec.suspend` has stopped the replicas."),
-    Reason.REPLICAS_NOT_READY: ("all", "No replica is ready. `Ready` has the cause."),
-    Reason.SERVICE_UNUSABLE: ("all", "The Service is missing, or does not lead to the replicas."),
-    Reason.CERTIFICATE_INVALID: ("all", "Clients reject the certificate."),
-    Reason.CREDENTIALS_INVALID: ("all", "The credentials in the store's own Secrets do not work."),
-    Reason.RESTORING: ("all", "A restore is awaited, runs, or has failed."),
-    Reason.OVERLOADED: ("some", "Every replica refuses reads or connections."),
-    Reason.LOG_UNAVAILABLE: ("writes, consistent reads", "No replica reaches Kafka."),
-    Reason.TOPIC_LOST: ("writes, consistent reads", "The topic is gone or replaced."),
-    Reason.FOREIGN_TRANSACTION: ("writes, consistent reads", "Another program's transaction holds up the topic."),
-    Reason.TOPIC_OWNED_ELSEWHERE: ("writes", "The topic belongs to another store."),
-    Reason.WRITE_MODE_CHANGING: ("writes", "The replicas are read-only between two write modes."),
-    Reason.WRITES_STOPPED: ("writes", "A rescue has stopped the writes."),
-    Reason.NO_LEADER: ("writes", "No replica can become the leader, as with too few in-sync brokers."),
-    Reason.LEADERSHIP_REFUSED: ("writes", "Kafka refuses a leader, as without an ACL."),
-    Reason.LEADER_UNREACHABLE: ("writes", "A replica can't reach the leader."),
-    Reason.WRITES_REFUSED: ("writes", "Kafka refuses the records of a `Leaderless` store."),
-    Reason.WRITES_FAILING: ("writes", "Writes time out or exceed a Kafka quota, or a replica has left the topic."),
-    Reason.STORE_FULL: ("writes that add data", "The size limit is reached, or the memory is used up."),
-    Reason.IDEMPOTENCY_WINDOW_FULL: ("writes with an `Idempotency-Key`", "The leader can remember no further key."),
-}
-"""Each reason with which `Available` is False: the requests that fail, and the state. The runbook shows this table."""
 
 SUSPENDED: Final = Finding(
     Reason.SUSPENDED,

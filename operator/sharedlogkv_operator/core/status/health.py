@@ -14,7 +14,7 @@ condition stays as it was or becomes Unknown.
 | No replica answers the operator for 10 seconds. | follows the pods | Unknown with a leader; else follows the pods |
 | No leader, or no replica reaches Kafka, for less than 10 seconds. | unchanged | unchanged |
 | Such an outage lasts longer, in a store that takes writes. | False | False |
-| Another state in `availability.OUTAGES`, except for a suspension. | False | False |
+| Another state in `reasons.OUTAGES`, except for a suspension. | False | False |
 """
 
 from collections.abc import Iterator

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from sharedlogkv.api.reasons import Reason
+from sharedlogkv.api.reasons import LOG_WARNINGS, Mark, Reason, select
 from sharedlogkv_operator.core.model.conditions import (
     FALSE,
     TOPIC_USABLE,
@@ -12,20 +12,11 @@ from sharedlogkv_operator.core.model.conditions import (
     Finding,
 )
 from sharedlogkv_operator.core.model.outcome import Outcome
-from sharedlogkv_operator.core.model.replica_warnings import LOG_WARNINGS
 from sharedlogkv_operator.core.topic.first_offset import describe_lost_beginning
 from sharedlogkv_operator.core.topic.last_copy import describe_damage
 
-NOT_OBSERVED: Final = frozenset(
-    {Reason.PROGRESSING, Reason.KAFKA_UNAVAILABLE, Reason.KUBE_UNAVAILABLE, Reason.INTERNAL_ERROR}
-)
-"""These reasons describe the operator's own situation, and say nothing about the store."""
-
-TOPIC_NOT_OBSERVED: Final = NOT_OBSERVED | {
-    Reason.SECRET_INVALID,
-    Reason.SERVICE_ACCOUNT_INVALID,
-    Reason.KAFKA_LOGIN_FAILED,
-}
+NOT_OBSERVED: Final = frozenset(select(Mark.UNOBSERVED))
+TOPIC_NOT_OBSERVED: Final = frozenset(select(Mark.UNOBSERVED, Mark.NO_LOGIN))
 
 
 def describe_topic(outcome: Outcome) -> Finding:

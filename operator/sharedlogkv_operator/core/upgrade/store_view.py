@@ -6,7 +6,7 @@ from datetime import datetime
 from enum import Enum, auto
 from typing import Final
 
-from sharedlogkv.api.reasons import Reason
+from sharedlogkv.api.reasons import Mark, select
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.children.upgrade import read_image, read_label, read_previous_image
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
@@ -17,24 +17,11 @@ from sharedlogkv_operator.core.upgrade.trial import Circumstances, Pace, Trial, 
 
 HALTED: Final = "UpgradeHalted"
 
-OUTAGES: Final = frozenset(
-    reason.value
-    for reason in (
-        Reason.NO_LEADER,
-        Reason.LEADER_UNREACHABLE,
-        Reason.LEADERSHIP_REFUSED,
-        Reason.LOG_UNAVAILABLE,
-        Reason.WRITES_REFUSED,
-        Reason.WRITES_FAILING,
-    )
-)
-"""The reasons of `Available` that a faulty image can cause although its pods are ready."""
-
-IMAGE_STALLS: Final = OUTAGES | {
-    reason.value
-    for reason in (Reason.ROLLOUT_STALLED, Reason.MEMORY_TOO_LOW, Reason.ETCD_UNSUPPORTED, Reason.SETTINGS_UNSUPPORTED)
-}
+IMAGE_STALLS: Final = frozenset(select(Mark.IMAGE))
 """The reasons of `Stalled` that an image can cause. All others are the store's own problems."""
+
+OUTAGES: Final = frozenset(reason for reason in IMAGE_STALLS if reason.row.outage)
+"""The reasons of `Available` that a faulty image can cause although its pods are ready."""
 
 
 class Canary(Enum):

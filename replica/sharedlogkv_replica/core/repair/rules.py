@@ -13,6 +13,7 @@ import enum
 from collections.abc import Collection
 from typing import Final, NamedTuple
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_replica.core.control_records import RepairStage
 
 
@@ -65,23 +66,23 @@ class Rule(NamedTuple):
     serve: May
     lead: May
     donate: bool
-    warning: str
+    warning: Reason | None
 
 
 # fmt: off
 RULES: Final = {
     #                         drop           serve      lead       donate warning
-    Fact.TOPIC_LOST:     Rule(Drop.NEVER,    May.YES,   May.NO,    False, "TopicLost"),
-    Fact.BEGINNING_LOST: Rule(Drop.NEVER,    May.YES,   May.YES,   False, "BeginningLost"),
-    Fact.LOG_DAMAGED:    Rule(Drop.NEVER,    May.YES,   May.YES,   True,  "LogDamaged"),
-    Fact.LOSS_ACCEPTED:  Rule(Drop.ACCEPTED, May.GO_ON, May.NO,    False, ""),
-    Fact.DETACHED:       Rule(Drop.AT_ONCE,  May.YES,   May.NO,    False, ""),
-    Fact.INCOMPLETE:     Rule(Drop.NO,       May.ALONE, May.ALONE, False, ""),  # its cause has the warning
-    Fact.OUTDATED:       Rule(Drop.NO,       May.NO,    May.NO,    False, ""),  # a write would fork the store
-    Fact.WRONG:          Rule(Drop.IN_TURN,  May.YES,   May.ALONE, False, "MapDiffers"),
-    Fact.UNCONFIRMED:    Rule(Drop.NO,       May.GO_ON, May.GO_ON, False, ""),
-    Fact.DISPUTED:       Rule(Drop.NO,       May.YES,   May.GO_ON, False, ""),
-    Fact.WITNESS:        Rule(Drop.NO,       May.YES,   May.YES,   False, "MapDiffers"),
+    Fact.TOPIC_LOST:     Rule(Drop.NEVER,    May.YES,   May.NO,    False, Reason.TOPIC_LOST),
+    Fact.BEGINNING_LOST: Rule(Drop.NEVER,    May.YES,   May.YES,   False, Reason.BEGINNING_LOST),
+    Fact.LOG_DAMAGED:    Rule(Drop.NEVER,    May.YES,   May.YES,   True,  Reason.LOG_DAMAGED),
+    Fact.LOSS_ACCEPTED:  Rule(Drop.ACCEPTED, May.GO_ON, May.NO,    False, None),
+    Fact.DETACHED:       Rule(Drop.AT_ONCE,  May.YES,   May.NO,    False, None),
+    Fact.INCOMPLETE:     Rule(Drop.NO,       May.ALONE, May.ALONE, False, None),  # its cause has the warning
+    Fact.OUTDATED:       Rule(Drop.NO,       May.NO,    May.NO,    False, None),  # a write would fork the store
+    Fact.WRONG:          Rule(Drop.IN_TURN,  May.YES,   May.ALONE, False, Reason.MAP_DIFFERS),
+    Fact.UNCONFIRMED:    Rule(Drop.NO,       May.GO_ON, May.GO_ON, False, None),
+    Fact.DISPUTED:       Rule(Drop.NO,       May.YES,   May.GO_ON, False, None),
+    Fact.WITNESS:        Rule(Drop.NO,       May.YES,   May.YES,   False, Reason.MAP_DIFFERS),
 }
 # fmt: on
 
@@ -103,7 +104,7 @@ class Verdict(NamedTuple):
     serve: May
     lead: May
     donate: bool
-    warnings: tuple[str, ...]
+    warnings: tuple[Reason, ...]
 
     @property
     def is_last_copy(self) -> bool:

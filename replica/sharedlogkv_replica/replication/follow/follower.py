@@ -47,6 +47,7 @@ import math
 from collections.abc import AsyncIterator, Callable
 from typing import Final, Literal
 
+from sharedlogkv.api import reasons
 from sharedlogkv_replica.aio import clock, idle
 from sharedlogkv_replica.aio.completion import fail
 from sharedlogkv_replica.core.health.distance import Distance
@@ -255,19 +256,23 @@ class Follower:
         self.state.lost.check_batch(batch)
         self._gate.signal_loss()
 
-    def warnings(self) -> dict[str, str]:
+    def warnings(self) -> dict[reasons.Reason, str]:
         """Return the problems of the log that need manual action: messages by reason, the gravest first."""
         outage, keyring = self._log.token_outage, self._log.keyring
         problems = {
-            Reason.ENCRYPTION_KEY_MISSING.value: "" if keyring is None else keyring.problem,
-            "WritesLost": self.state.lost.describe(self.state.parts.revisions.revision, now_ms=clock.unix_ms()),
-            "RecordLost": self._gate.skip_problem,
-            "ForgedRecords": self._gate.forgery_problem,
-            "DeletionsMayBeMissing": self._replayer.time_check.problem,
-            "TokenUnavailable": "" if outage is None else f"there is no new access token for Kafka: {outage.cause}",
-            "ForeignTransaction": self.open_transaction.reason,
-            Reason.COPY_INCOMPLETE.value: self.copy_problem,
-            "RecordsLeftOut": self.state.store.left_out.problem,
+            reasons.Reason.ENCRYPTION_KEY_MISSING: "" if keyring is None else keyring.problem,
+            reasons.Reason.WRITES_LOST: self.state.lost.describe(
+                self.state.parts.revisions.revision, now_ms=clock.unix_ms()
+            ),
+            reasons.Reason.RECORD_LOST: self._gate.skip_problem,
+            reasons.Reason.FORGED_RECORDS: self._gate.forgery_problem,
+            reasons.Reason.DELETIONS_MAY_BE_MISSING: self._replayer.time_check.problem,
+            reasons.Reason.TOKEN_UNAVAILABLE: ""
+            if outage is None
+            else f"there is no new access token for Kafka: {outage.cause}",
+            reasons.Reason.FOREIGN_TRANSACTION: self.open_transaction.reason,
+            reasons.Reason.COPY_INCOMPLETE: self.copy_problem,
+            reasons.Reason.RECORDS_LEFT_OUT: self.state.store.left_out.problem,
         }
         return {reason: message for reason, message in problems.items() if message}
 

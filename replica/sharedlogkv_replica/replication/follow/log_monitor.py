@@ -10,6 +10,7 @@ import logging
 from collections.abc import Callable
 from typing import Final
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_replica.aio import idle
 from sharedlogkv_replica.core.records import Position
 from sharedlogkv_replica.errors import LogRefused, ReplicaError
@@ -92,13 +93,13 @@ class LogMonitor:
         """True if the log had lost records that the current map could read, at the last check."""
         return self._replay_beginning is not None and self.beginning > max(self._replay_beginning, self._first_offset)
 
-    def warnings(self) -> dict[str, str]:
+    def warnings(self) -> dict[Reason, str]:
         """Return the problems that need manual action: messages by reason, the gravest first."""
         warnings = {}
         if self.has_lost_beginning:
-            warnings["BeginningLost"] = self._describe_lost_beginning()
+            warnings[Reason.BEGINNING_LOST] = self._describe_lost_beginning()
         if self._other_partitions:
-            warnings["RecordsLeftOut"] = (
+            warnings[Reason.RECORDS_LEFT_OUT] = (
                 f"the store reads only partition 0, and {self._other_partitions} other partitions of the topic have "
                 "records, so keys may be missing or outdated; let all producers write to partition 0"
             )

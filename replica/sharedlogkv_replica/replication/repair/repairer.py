@@ -9,6 +9,7 @@ import contextlib
 import logging
 from typing import Final
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_replica.aio import clock, idle
 from sharedlogkv_replica.core.control_records import (
     BATCH_HEADER_KEY,
@@ -73,7 +74,7 @@ class Repairer:
         state.digest_check.has_doubt = self._has_doubt
         state.digest_check.on_difference = self._count
 
-    def warnings(self) -> dict[str, str]:
+    def warnings(self) -> dict[Reason, str]:
         """Return the problems of the map and their remedies: messages by reason, the gravest first."""
         return describe_warnings(self._state, has_given_up=self._turns.has_given_up)
 

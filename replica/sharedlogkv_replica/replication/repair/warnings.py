@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_replica.core.repair.audit import Finding
 from sharedlogkv_replica.core.repair.digest_check import FoundBy
 from sharedlogkv_replica.core.repair.rules import Fact
@@ -13,18 +14,20 @@ _LACKS: Final = f"this replica lacks some data; do not restart older replicas, a
 _ACCEPTS: Final = "to give the data up without the operator, send `POST /loss/accept` to the admin port as an admin"
 
 
-def describe_warnings(state: AppliedState, *, has_given_up: bool) -> dict[str, str]:
+def describe_warnings(state: AppliedState, *, has_given_up: bool) -> dict[Reason, str]:
     """Return the messages by reason, the gravest first. For `has_given_up` see `Turns`."""
     reasons, warnings = state.verdict.warnings, {}
     advice = _LACKS if state.lacks_records else _KEEPS
-    if "TopicLost" in reasons:
-        warnings["TopicLost"] = f"{state.detached_by}; {advice}"
-    if "BeginningLost" in reasons and not state.follows_log:
-        warnings["BeginningLost"] = "after a further loss, it answers only eventual reads"
-    if "LogDamaged" in reasons:
-        warnings["LogDamaged"] = f"{_describe_damage(state)}; {advice}; {_ACCEPTS}"
-    if "MapDiffers" in reasons or state.digest_check.difference is not None:  # also before the audit has ended
-        warnings["MapDiffers"] = f"{_describe_difference(state)}; {_describe_remedy(state, has_given_up=has_given_up)}"
+    if Reason.TOPIC_LOST in reasons:
+        warnings[Reason.TOPIC_LOST] = f"{state.detached_by}; {advice}"
+    if Reason.BEGINNING_LOST in reasons and not state.follows_log:
+        warnings[Reason.BEGINNING_LOST] = "after a further loss, it answers only eventual reads"
+    if Reason.LOG_DAMAGED in reasons:
+        warnings[Reason.LOG_DAMAGED] = f"{_describe_damage(state)}; {advice}; {_ACCEPTS}"
+    if Reason.MAP_DIFFERS in reasons or state.digest_check.difference is not None:  # also before the audit has ended
+        warnings[Reason.MAP_DIFFERS] = (
+            f"{_describe_difference(state)}; {_describe_remedy(state, has_given_up=has_given_up)}"
+        )
     return warnings
 
 

@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import Final
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv.cli import results
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.options.lifecycle import OperationArguments
@@ -24,7 +25,7 @@ POLL_SECONDS: Final = 1.0
 OPERATOR_SECONDS: Final = 90.0
 """The longest wait for the operator's answer. It tries a transfer for 60 s, and may first have to get its Lease."""
 
-_TRANSIENT_REASONS: Final = ("Progressing", "RollingOut", "ScalingDown", "ReplicasNotReady")
+_TRANSIENT_REASONS: Final = (Reason.PROGRESSING, Reason.ROLLING_OUT, Reason.SCALING_DOWN, Reason.REPLICAS_NOT_READY)
 
 ReadState = Callable[[], Awaitable[StoreState]]
 

@@ -7,6 +7,7 @@ drift, a store that waits for an upgrade keeps its image, and no operator is nee
 from datetime import datetime
 from typing import Final
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv.cli.errors import ExitStatus
 from sharedlogkv.cli.plugin.lifecycle.operation import Done, Patch, Pending
 from sharedlogkv.cli.plugin.lifecycle.state import StoreState
@@ -53,7 +54,7 @@ class Restart:
                 return Done(f"{state.name} is restarted, and has {format_count(ready, 'ready replica')}")
             # Both must hold: the stall may be older than the restart, and a long replay also misses the deadline.
             is_overdue = any(each.get("reason") == "ProgressDeadlineExceeded" for each in status.get("conditions", ()))
-            if is_overdue and state.find_stall() in ("RolloutStalled", "MemoryTooLow"):
+            if is_overdue and state.find_stall() in (Reason.ROLLOUT_STALLED, Reason.MEMORY_TOO_LOW):
                 raise state.build_stall_failure()
         counts = f"{min(ready, state.wanted)} of {state.wanted} new pods ready, {len(old)} old left"
         return Pending(counts + state.describe_trouble())

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.kubectl import Manifest
 from sharedlogkv.cli.plugin.report import build_report, find_condition, is_ready, is_reconciled
@@ -81,7 +82,7 @@ class StoreState:
         if not is_reconciled(self.resource) or stalled.get("status") != "True":
             return None
         may_grow = "maxMemory" in self.resource["spec"].get("autoscaling", {})
-        will_grow = stalled["reason"] == "MemoryTooLow" and may_grow and not self.find_condition("MemoryLimited")
+        will_grow = stalled["reason"] == Reason.MEMORY_TOO_LOW and may_grow and not self.find_condition("MemoryLimited")
         return None if will_grow else str(stalled["reason"])
 
     def describe_trouble(self) -> str:
@@ -112,7 +113,11 @@ class StoreState:
             raise self.build_refusal(f"must keep its pods ({self.describe_condition('LastCopy')})")
         topic = self.status.get("topic", {})
         # Earlier operators lack the condition.
-        is_lost = self.find_condition("TopicReady").get("reason") in ("TopicLost", "TopicReplaced", "BeginningLost")
+        is_lost = self.find_condition("TopicReady").get("reason") in (
+            Reason.TOPIC_LOST,
+            Reason.TOPIC_REPLACED,
+            Reason.BEGINNING_LOST,
+        )
         if topic.get("lastCopy") or (is_lost and self.ready_pods):
             raise self.build_refusal("must keep its pods, which may have the last copy; see `kubectl slkv rescue`")
         if Progress(self.resource).request is not None:
@@ -122,7 +127,7 @@ class StoreState:
         """Refuse to stop ready replicas while it is unknown whether the topic can rebuild them."""
         problems = {
             "TopicReady": self.find_condition("TopicReady").get("status") == "Unknown",
-            "Available": self.find_condition("Available").get("reason") == "LogUnavailable",
+            "Available": self.find_condition("Available").get("reason") == Reason.LOG_UNAVAILABLE,
         }
         for type_, has_problem in problems.items():
             if has_problem and self.ready_pods:

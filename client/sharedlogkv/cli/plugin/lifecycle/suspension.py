@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from sharedlogkv.api.reasons import Mark, select
 from sharedlogkv.cli.plugin.discovery import RESOURCE
 from sharedlogkv.cli.plugin.lifecycle.operation import Done, Patch, Pending
 from sharedlogkv.cli.plugin.lifecycle.state import StoreState
@@ -9,15 +10,7 @@ from sharedlogkv.cli.plugin.report import is_reconciled
 from sharedlogkv.cli.terminal.text import format_count
 
 _UNANSWERED: Final = Pending("waiting for the operator", awaits_operator=True)
-_START_FAILURES: Final = (
-    "RolloutStalled",
-    "MemoryTooLow",
-    "TopicLost",
-    "TopicReplaced",
-    "BeginningLost",
-    "TopicOwnedElsewhere",
-    "LeadershipRefused",
-)
+_START_FAILURES: Final = select(Mark.NO_START)
 """With another reason of `Stalled`, the replicas may still start."""
 
 

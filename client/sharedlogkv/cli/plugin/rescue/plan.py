@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.kubectl import Manifest
@@ -212,7 +213,7 @@ def _has_loss(progress: Progress, seen: Observation) -> bool:
 
 
 def _is_topic_gone(progress: Progress) -> bool:
-    return progress.find_condition("TopicReady").get("reason") == "TopicLost"
+    return progress.find_condition("TopicReady").get("reason") == Reason.TOPIC_LOST
 
 
 def _locate(spec: Manifest) -> Destination:

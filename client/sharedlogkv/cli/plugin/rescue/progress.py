@@ -4,13 +4,13 @@ import json
 from dataclasses import dataclass, field
 from typing import Final, Self
 
+from sharedlogkv.api.reasons import Mark, select
 from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.plugin.kubectl import Manifest
 from sharedlogkv.cli.plugin.report import find_condition
 from sharedlogkv.cli.plugin.rescue.patches import apply_patch
 
 ANNOTATION: Final = "sharedlog.dev/rescue"
-_LIMIT_REASONS: Final = ("StoreFull", "Overloaded", "IdempotencyWindowFull")
 _MEMBERS: Final = {
     "topicId": ("topic_id", str),
     "run": ("run", str),
@@ -131,7 +131,7 @@ class Progress:
     def is_finished(self) -> bool:
         """True if the rescue has ended, and the store is Ready or only at a limit. A full store stays full."""
         ready = self.find_condition("Ready")
-        return not self.rescue and (ready.get("status") == "True" or ready.get("reason") in _LIMIT_REASONS)
+        return not self.rescue and (ready.get("status") == "True" or ready.get("reason") in select(Mark.LIMIT))
 
     @property
     def awaits_data(self) -> bool:

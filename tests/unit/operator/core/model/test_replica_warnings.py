@@ -1,14 +1,11 @@
 """The warnings in a replica's /status reach the conditions and the events of the resource."""
 
-import ast
-import re
-
 import pytest
 
+from sharedlogkv.api.reasons import WARNING_REASONS
 from sharedlogkv_operator.clients.replicas import parse_replica_status
 from sharedlogkv_operator.core.model.conditions import ConditionStatus
 from tests.support.operator.world import World
-from tools.project import REPOSITORY
 
 pytestmark = pytest.mark.asyncio
 
@@ -65,24 +62,21 @@ async def test_the_gravest_warning_is_the_reason_and_the_message_has_each_proble
     assert "2 records" in condition.message
 
 
-def list_replica_reasons() -> list[str]:
-    """Return the reasons in the replica's functions that build warnings."""
-    sources = [path.read_text() for path in (REPOSITORY / "replica").rglob("*.py")]
-    nodes = [node for source in sources if "warnings(" in source for node in ast.walk(ast.parse(source))]
-    code = [ast.unparse(each) for each in nodes if isinstance(each, ast.FunctionDef) and each.name.endswith("warnings")]
-    reasons = {"CopyIncomplete", *re.findall(r"'((?:[A-Z][a-z]+){2,})'", "".join(code))}
-    assert len(reasons) >= 16
-    return sorted(reasons)
-
-
-@pytest.mark.parametrize("reason", list_replica_reasons())
+@pytest.mark.parametrize("reason", [reason.value for reason in WARNING_REASONS])
 async def test_each_warning_of_a_replica_becomes_the_reason_of_a_condition(reason: str) -> None:
     world = await store({}, warn(reason))
     assert reason in [each["reason"] for each in world.status["conditions"]]
 
 
+async def test_a_reason_without_a_rank_is_shown_after_those_with_one() -> None:
+    world = await store(warn("StoreNearlyFull", "QuotasNotEnforced"))
+    assert world.condition("ReplicaWarning").message == (
+        "pod store-1-0 reports QuotasNotEnforced: the remedy; pod store-1-0 reports StoreNearlyFull: the remedy"
+    )
+
+
 async def test_no_warning_hides_another() -> None:
-    reasons = list_replica_reasons()
+    reasons = [reason.value for reason in WARNING_REASONS]
     world = await store(warn(*reasons))
     assert [reason for reason in reasons if reason not in str(world.status["conditions"])] == []
 

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from sharedlogkv.api.reasons import Reason
+from sharedlogkv.api.reasons import OUTAGES, Reason
 from sharedlogkv.cli.plugin.advice import STEPS
 from sharedlogkv_operator.core.errors import KubeRefused
 from sharedlogkv_operator.core.model.backup_status import RestoreState, RestoreStatus
@@ -15,7 +15,6 @@ from sharedlogkv_operator.core.model.outcome import Outcome
 from sharedlogkv_operator.core.model.replica_warnings import ReplicaWarning
 from sharedlogkv_operator.core.model.resource import WriteMode
 from sharedlogkv_operator.core.model.size_report import SizeReport
-from sharedlogkv_operator.core.status.availability import OUTAGES
 from sharedlogkv_operator.core.status.health import derive_conditions
 from tests.support.operator.fakes import never
 from tests.support.operator.objects import build_resource
