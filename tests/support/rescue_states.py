@@ -1,9 +1,11 @@
 """Resources, replicas and files, as `kubectl slkv rescue` sees them."""
 
+from sharedlogkv.api.names import RESCUE_ANNOTATION
+from sharedlogkv.api.rescue import RescueRequest
 from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.plugin.rescue.observation import Observation
 from sharedlogkv.cli.plugin.rescue.plan import RescueFile
-from sharedlogkv.cli.plugin.rescue.progress import ANNOTATION, Progress, RescueRequest, describe_content
+from sharedlogkv.cli.plugin.rescue.progress import Progress, describe_content
 
 NEW_FILE = RescueFile("/rescue.slkv.gz")
 HEADER = Header(7, "", 3, store="s", store_name="cluster/shop/orders")
@@ -13,7 +15,7 @@ REQUEST = RescueRequest("old", "run", SAVED.path, describe_content(HEADER), MOVE
 
 
 def build_progress(request=None, *, name="shop.orders", reason="Verified", has_switched=False, **spec):
-    annotations = {ANNOTATION: request.encode()} if request else {}
+    annotations = {RESCUE_ANNOTATION: request.encode()} if request else {}
     metadata = {"name": "orders", "namespace": "shop", "generation": 1, "annotations": annotations}
     status = {
         "topic": {"id": "old", "name": name},

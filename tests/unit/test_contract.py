@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from sharedlogkv.api import names
 from sharedlogkv.kafka.login import MECHANISMS, AwsIam, Google
 from sharedlogkv_operator.clients.replicas import parse_replica_status
 from sharedlogkv_operator.core import constants
@@ -80,7 +81,7 @@ def test_the_replica_takes_the_environment_that_the_operator_gives(write_mode: s
     config = replica_config(write_mode)
     assert config.log == "kafka://kafka-1:9092,kafka-2:9092/team.store"
     assert (config.topic_id, config.write_mode, config.name) == (TOPIC_ID, WriteMode(write_mode), "store-abc")
-    assert (config.http_port, config.admin_port) == (constants.HTTP_PORT, constants.ADMIN_PORT)
+    assert (config.http_port, config.admin_port) == (names.HTTP_PORT, names.ADMIN_PORT)
 
 
 def test_the_replica_takes_the_settings_for_history_console_and_bootstrap() -> None:
@@ -179,7 +180,7 @@ def test_both_know_the_same_write_modes_and_so_does_the_resource() -> None:
 
 def test_every_variable_of_the_operator_is_a_setting_of_the_replica() -> None:
     settings = {setting.variable for setting in SETTINGS}
-    given = {value for name, value in vars(constants).items() if name.startswith("ENV_")}
+    given = {value for name, value in (vars(constants) | vars(names)).items() if name.startswith("ENV_")}
     assert given <= settings
 
 

@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from sharedlogkv.api import names
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.json_fields import JsonObject
 
@@ -158,8 +159,8 @@ class Cache:
         if index is None or not index.is_synced:
             return None
         labels = dict(term.split("=") for term in selector.split(","))
-        if namespace is not None and constants.STORE_LABEL in labels:
-            keys = [(namespace, labels[constants.STORE_LABEL])]
+        if namespace is not None and names.STORE_LABEL in labels:
+            keys = [(namespace, labels[names.STORE_LABEL])]
         else:
             keys = [key for key in index.entries if namespace in (None, key[0])]
         objects = (entry.decode() for key in keys for entry in index.find(*key))

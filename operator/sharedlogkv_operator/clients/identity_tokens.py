@@ -14,15 +14,12 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
+from sharedlogkv.api.names import KAFKA_AUDIENCES
 from sharedlogkv.api.reasons import Reason
 from sharedlogkv.inputs.addresses import split_list
 from sharedlogkv_operator.clients.kube import KubeClient
-from sharedlogkv_operator.core.constants import GROUP
 from sharedlogkv_operator.core.errors import KafkaRefused, KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.json_fields import get_object
-
-AUDIENCES_ANNOTATION: Final = f"{GROUP}/kafka-audiences"
-"""Set by a user on a service account: the audiences for which the operator may request its tokens."""
 
 LIFETIME_SECONDS: Final = 600  # the least that the API server allows
 RENEWAL_SECONDS: Final = 300
@@ -101,9 +98,9 @@ class IdentityTokens:
         if (account := await self._kube.get_service_account(namespace, name)) is None:
             raise _refuse(f"there is no service account {name}")
         metadata = get_object(account, "metadata")
-        allowed = split_list(str(get_object(metadata, "annotations").get(AUDIENCES_ANNOTATION, "")))
+        allowed = split_list(str(get_object(metadata, "annotations").get(KAFKA_AUDIENCES, "")))
         if audience not in allowed:
-            annotation = shlex.quote(f"{AUDIENCES_ANNOTATION}={','.join([*allowed, audience])}")
+            annotation = shlex.quote(f"{KAFKA_AUDIENCES}={','.join([*allowed, audience])}")
             raise _refuse(
                 f"the service account {name} does not allow the operator to log in to Kafka with the audience "
                 f"{audience}: kubectl --namespace {namespace} annotate --overwrite serviceaccount {name} {annotation}"

@@ -11,6 +11,7 @@ import aiohttp
 from kubernetes.aio.client import Configuration
 from typing_extensions import override
 
+from sharedlogkv.api import names
 from sharedlogkv_operator.clients.cache import Cache, ObjectKey, parse_metadata
 from sharedlogkv_operator.clients.kube_connection import create_api_client
 from sharedlogkv_operator.core import constants
@@ -35,7 +36,7 @@ CHILD_KINDS: Final[Mapping[str, tuple[str, str]]] = {
 
 KINDS: Final[Mapping[str, tuple[str, str]]] = {
     **CHILD_KINDS,
-    constants.KIND: (constants.API_VERSION, constants.PLURAL),
+    constants.KIND: (constants.API_VERSION, names.PLURAL),
     "EndpointSlice": ("discovery.k8s.io/v1", "endpointslices"),
     "Event": ("v1", "events"),
     "Lease": ("coordination.k8s.io/v1", "leases"),

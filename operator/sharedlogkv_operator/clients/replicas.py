@@ -13,9 +13,9 @@ from typing import Final, Protocol
 import aiohttp
 import msgspec
 
+from sharedlogkv.api import names
 from sharedlogkv.api.reasons import Reason
 from sharedlogkv.inputs.files import set_verification_rule
-from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.access.store_secrets import ReplicaLogin
 from sharedlogkv_operator.core.autoscaler.balancer import Move
 from sharedlogkv_operator.core.autoscaler.observation import MIN_CPU, Sample
@@ -333,7 +333,7 @@ def parse_replica_status(document: object) -> ReplicaStatus:
 class HttpReplicaClient:
     """A `ReplicaClient` over HTTPS. It sends a token only to a replica with a certificate of the token's store."""
 
-    def __init__(self, *, port: int = constants.ADMIN_PORT, request_seconds: float = REQUEST_SECONDS) -> None:
+    def __init__(self, *, port: int = names.ADMIN_PORT, request_seconds: float = REQUEST_SECONDS) -> None:
         """Create the sessions. This needs a running event loop.
 
         Args:

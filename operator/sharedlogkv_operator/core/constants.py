@@ -1,22 +1,20 @@
 """Names of the API, labels, annotations, ports and environment variables.
 
 The environment variables and ports are the contract with the replica program, which this program never imports.
+`sharedlogkv/api/names.py` has the names that another program spells out too.
 """
 
 from typing import Final
 
-GROUP: Final = "sharedlog.dev"
+from sharedlogkv.api.names import GROUP
+
 VERSION: Final = "v1alpha1"
-PLURAL: Final = "sharedlogkvs"
 KIND: Final = "SharedLogKV"
 API_VERSION: Final = f"{GROUP}/{VERSION}"
 
 FIELD_MANAGER: Final = "sharedlogkv-operator"
 TOPIC_FINALIZER: Final = f"{GROUP}/topic"
 """Set only on resources that delete their topic when they are deleted."""
-
-STORE_LABEL: Final = f"{GROUP}/store"
-"""On every child and pod: the name of the store."""
 
 SOURCE_LABEL: Final = f"{GROUP}/source"
 """On the restore Job of a clone, and on its pod: the store of the same namespace that it copies."""
@@ -35,24 +33,10 @@ CANARY_LABEL: Final = f"{GROUP}/canary"
 PAUSED_FOR_BEGINNING: Final = "true"
 PAUSED_FOR_LAST_COPY: Final = "last-copy"
 
-PAUSED_ANNOTATION: Final = f"{GROUP}/paused"
-"""With "true", running replicas continue, and the operator only updates the status. It revokes no token, and renews no
-certificate. A deletion is still carried out."""
-
-PLAN_ANNOTATION: Final = f"{GROUP}/plan"
-"""With "true", the store is paused too. `status.plan` lists the pending changes of the topic and of each child."""
-
 ACCEPT_LOSS_ANNOTATION: Final = f"{GROUP}/accept-topic-loss"
 """`ID` gives up the lost or replaced topic with this id. `ID@OFFSET` accepts a lost beginning, and `ID@TIME` a damaged
 log (docs/operations.md#the-last-copy). All need `topic.allowDataLoss`, and another value has no effect. The operator
 removes the annotation afterwards, or if nothing is lost."""
-
-RESCUE_ANNOTATION: Final = f"{GROUP}/rescue"
-"""`kubectl slkv rescue` keeps its request here. Do not edit it. The operator removes it when the rescue has ended."""
-
-TRANSFER_ANNOTATION: Final = f"{GROUP}/transfer-leader"
-"""The leader hands over to the pod with this name. The operator tries for 60 seconds, sends an event, and removes the
-annotation."""
 
 TAKE_OVER_ANNOTATION: Final = f"{GROUP}/take-over"
 """This resource takes over the log with this store id (docs/moving.md#take-over-a-topic). The operator removes the
@@ -64,12 +48,8 @@ SCALE_MANAGER: Final = "sharedlogkv-autoscaler"
 PAUSE_SCALING_ANNOTATION: Final = f"{GROUP}/pause-scaling"
 """With "true", the autoscaler does not change the number of replicas, but `kubectl scale` does."""
 
-CONTAINER: Final = "replica"
 KEYS_VOLUME: Final = "topic-keys"
-HTTP_PORT: Final = 8080
-ADMIN_PORT: Final = 9090
 PEER_PORT: Final = 8081
-ETCD_PORT: Final = 2379
 
 # Entries of Secrets that manifests refer to. A mounted entry is a file of the same name.
 ACCESS_ENTRY: Final = "access.json"
@@ -81,7 +61,6 @@ MONITOR_TOKEN_ENTRY: Final = "monitor-token"
 
 ENV_LOG: Final = "SLKV_REPLICA_LOG"
 ENV_DECLARED_CONFIG: Final = "SLKV_REPLICA_KAFKA_DECLARED_CONFIG"
-ENV_TOPIC_ID: Final = "SLKV_REPLICA_TOPIC_ID"
 ENV_FIRST_OFFSET: Final = "SLKV_REPLICA_FIRST_OFFSET"
 ENV_LOST_REVISION: Final = "SLKV_REPLICA_LOST_REVISION"
 ENV_OWNER: Final = "SLKV_REPLICA_OWNER"

@@ -20,6 +20,7 @@ import kopf
 import msgspec
 from kubernetes.aio.client import Configuration
 
+from sharedlogkv.api.names import GROUP, STORE_LABEL
 from sharedlogkv_operator.clients.cache import LISTED_KINDS, Cache, ObjectKey, ObjectMeta, parse_metadata
 from sharedlogkv_operator.clients.kube import CHILD_KINDS, KINDS, PAGE_LIMIT, build_path
 from sharedlogkv_operator.clients.kube_connection import create_watch_session
@@ -60,7 +61,7 @@ class ChangeFilter:
         state = {field: metadata.get(field) for field in ("uid", "generation", "deletionTimestamp", "finalizers")}
         annotations = metadata.get("annotations")
         items = annotations.items() if isinstance(annotations, Mapping) else ()
-        ours = {name: value for name, value in items if name.startswith(f"{constants.GROUP}/")}
+        ours = {name: value for name, value in items if name.startswith(f"{GROUP}/")}
         ours.pop(saved_spec.ANNOTATION, None)  # A pass has written it.
         state["annotations"] = ours
         previous, self._seen[key] = self._seen.get(key), state
@@ -151,7 +152,7 @@ class Watcher:
         """Update the index, and request a pass of the object's store."""
         kind, body = str(param), dict(event["object"])
         metadata, raw_metadata = parse_metadata(body), event["object"]["metadata"]
-        store_name = metadata.name if kind == constants.KIND else metadata.labels.get(constants.STORE_LABEL, "")
+        store_name = metadata.name if kind == constants.KIND else metadata.labels.get(STORE_LABEL, "")
         index = self._indices[build_path(kind, metadata.namespace if self._namespaces else None)]
         if kind == "Secret":
             self._handle_secret(ObjectKey(kind, metadata.namespace, metadata.name))
@@ -269,7 +270,7 @@ def _build_settings(kinds: Sequence[str]) -> kopf.OperatorSettings:
     settings.posting.enabled = False
     settings.scanning.disabled = True  # Scanning needs rights on CRDs and namespaces.
     for kind in set(kinds) - {constants.KIND, "Secret"}:  # The users' Secrets have no store label.
-        settings.watching.label_selectors[KINDS[kind]] = constants.STORE_LABEL
+        settings.watching.label_selectors[KINDS[kind]] = STORE_LABEL
     settings.watching.chunk_size = PAGE_LIMIT
     settings.watching.server_timeout = RECONNECT_SECONDS
     settings.watching.client_timeout = RECONNECT_SECONDS + 60
@@ -281,5 +282,5 @@ def _build_settings(kinds: Sequence[str]) -> kopf.OperatorSettings:
     settings.queueing.idle_timeout = 0.1  # An idle task of kopf keeps its last event in memory.
     settings.process.ultimate_exiting_timeout = None  # Otherwise kopf schedules a SIGKILL when it is cancelled.
     # kopf removes its finalizer where it finds it. The default name may belong to another kopf operator.
-    settings.persistence.finalizer = f"{constants.GROUP}/kopf"
+    settings.persistence.finalizer = f"{GROUP}/kopf"
     return settings

@@ -13,9 +13,9 @@ from typing import Final
 
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from sharedlogkv.api.names import STORE_LABEL
 from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.clients.kube import KubeClient
-from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.access.access_file import Issuer
 from sharedlogkv_operator.core.access.ca_changes import describe_ca_change
 from sharedlogkv_operator.core.access.client_check import ClientReport, is_spec_applied, parse_last_report
@@ -170,7 +170,7 @@ class AccessStep:
             for name in set(list_user_secrets(identity, operator_secret)).difference(live):
                 live[name] = await self._read_secret(identity, name, fresh=fresh)
         elif fresh:  # The list of the users' Secrets is lost, so find them by their label.
-            listed = await self._kube.list_secrets(identity.namespace, f"{constants.STORE_LABEL}={identity.name}")
+            listed = await self._kube.list_secrets(identity.namespace, f"{STORE_LABEL}={identity.name}")
             for secret in listed:
                 live.setdefault(str(get_object(secret, "metadata")["name"]), secret)
         return StoreSecrets(

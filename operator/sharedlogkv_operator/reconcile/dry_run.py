@@ -7,6 +7,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from datetime import datetime
 
+from sharedlogkv.api import names
 from sharedlogkv.api.reasons import Reason
 from sharedlogkv.kafka.topic_settings import format_settings
 from sharedlogkv_operator.core import constants
@@ -31,11 +32,11 @@ PLACEHOLDER_ID = "(of the topic to be created)"
 
 def find_pause(resource: Resource) -> Finding | None:
     """Return the reason why the resource is paused; None if it is not paused."""
-    if resource.annotations.get(constants.PLAN_ANNOTATION) == ON:
-        text = f"the annotation {constants.PLAN_ANNOTATION} is set: status.plan lists the pending changes"
+    if resource.annotations.get(names.PLAN_ANNOTATION) == ON:
+        text = f"the annotation {names.PLAN_ANNOTATION} is set: status.plan lists the pending changes"
         return Finding(Reason.PLANNING, text)
-    if resource.annotations.get(constants.PAUSED_ANNOTATION) == ON:
-        return Finding(Reason.PAUSED, f"the annotation {constants.PAUSED_ANNOTATION} is set: nothing changes")
+    if resource.annotations.get(names.PAUSED_ANNOTATION) == ON:
+        return Finding(Reason.PAUSED, f"the annotation {names.PAUSED_ANNOTATION} is set: nothing changes")
     return None
 
 

@@ -7,7 +7,7 @@ it stays the leader.
 
 from datetime import timedelta
 
-from sharedlogkv_operator.core import constants
+from sharedlogkv.api import names
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable, ReplicaUnreachable
 from sharedlogkv_operator.core.model.events import EventReason
 from sharedlogkv_operator.core.model.outcome import Event, Replicas
@@ -19,7 +19,7 @@ from sharedlogkv_operator.reconcile.annotation_requests import AnnotationRequest
 class LeaderTransfer(AnnotationRequest):
     """The step that transfers the leadership."""
 
-    annotation = constants.TRANSFER_ANNOTATION
+    annotation = names.TRANSFER_ANNOTATION
     failure_reason = EventReason.LEADER_TRANSFER_FAILED
     deadline = timedelta(seconds=60)
 

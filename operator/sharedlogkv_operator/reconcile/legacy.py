@@ -30,6 +30,7 @@ from typing import Final
 
 from msgspec import structs
 
+from sharedlogkv.api import names
 from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core import constants
@@ -48,10 +49,10 @@ from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.children import describe_failure
 from sharedlogkv_operator.reconcile.schedule import BUSY_SECONDS
 
-OLD_STORE_LABEL: Final = f"{constants.GROUP}/cluster"
-"""The predecessor of `constants.STORE_LABEL`. A migrated store's pods keep it, because users' policies select it."""
+OLD_STORE_LABEL: Final = f"{names.GROUP}/cluster"
+"""The predecessor of `names.STORE_LABEL`. A migrated store's pods keep it, because users' policies select it."""
 
-MIGRATION_ANNOTATION: Final = f"{constants.GROUP}/migration"
+MIGRATION_ANNOTATION: Final = f"{names.GROUP}/migration"
 STARTED: Final = "Started"
 FINISHED: Final = "Finished"
 
@@ -219,13 +220,13 @@ class Migration:
 
     async def _add_store_label(self, identity: Identity, replica_sets: Sequence[JsonObject]) -> None:
         """Label the old pods and their templates. The old Deployment must be gone, or it would replace these pods."""
-        labelled = {"metadata": {"labels": {constants.STORE_LABEL: identity.name}}}
+        labelled = {"metadata": {"labels": {names.STORE_LABEL: identity.name}}}
         for replica_set in replica_sets:
-            if constants.STORE_LABEL not in get_object(replica_set, "spec", "template", "metadata", "labels"):
+            if names.STORE_LABEL not in get_object(replica_set, "spec", "template", "metadata", "labels"):
                 patch = {"spec": {"template": labelled}}
                 await self._kube.merge_patch("ReplicaSet", identity.namespace, _read_name(replica_set), patch)
         for pod in await self._kube.list_pods(identity.namespace, _build_old_selector_text(identity), fresh=True):
-            if constants.STORE_LABEL not in get_object(pod, "metadata", "labels"):
+            if names.STORE_LABEL not in get_object(pod, "metadata", "labels"):
                 await self._kube.merge_patch("Pod", identity.namespace, _read_name(pod), labelled)
 
     async def _delete(self, identity: Identity, kind: str, live: JsonObject, *, orphan: bool = False) -> None:

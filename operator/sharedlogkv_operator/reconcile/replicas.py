@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec import structs
 
+from sharedlogkv.api import names
 from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.clients.replicas import ReplicaClient, ReplicaStatus
@@ -152,7 +153,7 @@ class ReplicaObserver:
             sizes={name: status.size for name, status in statuses.items() if status.size is not None},
             keys={name: status.encryption for name, status in statuses.items() if status.encryption is not None},
             lacks_encryption=any("encryption" not in status.features for status in statuses.values()),
-            template_topic_id=read_template_variables(deployment).get(constants.ENV_TOPIC_ID),
+            template_topic_id=read_template_variables(deployment).get(names.ENV_TOPIC_ID),
             template_image=read_image(deployment),
             template_encryption=read_encryption(get_object(deployment, "spec", "template")),
         )

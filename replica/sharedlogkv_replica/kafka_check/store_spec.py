@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
+from sharedlogkv.api.names import KAFKA_AUDIENCES
 from sharedlogkv.inputs.addresses import is_loopback
 from sharedlogkv.kafka.login import (
     AWS_AUDIENCE,
@@ -33,7 +34,6 @@ SCRATCH_NAME: Final = "sharedlogkv-check-"
 
 SECRET: Final = "kafka-login"
 SERVICE_ACCOUNT: Final = "kafka-store"
-AUDIENCES_ANNOTATION: Final = "sharedlog.dev/kafka-audiences"
 MARK: Final = "EDIT"
 
 _PROPERTIES_KEY: Final = "client.properties"
@@ -201,7 +201,7 @@ def _list_commands(login: StoreLogin) -> Iterator[str]:
         yield " \\\n  ".join([f"kubectl create secret generic {SECRET}", *files])
     if login.audience:
         yield f"kubectl create serviceaccount {SERVICE_ACCOUNT}"
-        yield f"kubectl annotate serviceaccount {SERVICE_ACCOUNT} {AUDIENCES_ANNOTATION}={shlex.quote(login.audience)}"
+        yield f"kubectl annotate serviceaccount {SERVICE_ACCOUNT} {KAFKA_AUDIENCES}={shlex.quote(login.audience)}"
 
 
 def _merge(first: Mapping[str, object], second: Mapping[str, object]) -> dict[str, object]:

@@ -15,6 +15,7 @@ The replica sends no test writes, so it knows of failing appends only while clie
 
 from typing import Final
 
+from sharedlogkv.api.names import NEARLY_FULL_RATIO
 from sharedlogkv.api.reasons import Reason
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget, Shortage
@@ -37,10 +38,9 @@ APPENDS_LASTING_SECONDS: Final = 4.0
 """Shorter than a write's timeout, so that two writes in a row are enough."""
 APPENDS_HOLD_SECONDS: Final = 60.0
 
-NEARLY_FULL_RATIO: Final = 0.8
-"""Below this share of the size limit, a refused write is too large, and the store is not full."""
 FULL_RATIO: Final = 0.95
-"""Below this share, a refused write counts only for `FULL_HOLD_SECONDS`."""
+"""Below this share, a refused write counts only for `FULL_HOLD_SECONDS`. Below `NEARLY_FULL_RATIO`, the write is too
+large, and the store is not full."""
 FULL_HOLD_SECONDS: Final = 60.0
 """Shorter than the delay of the alert, so that a single large write pages nobody."""
 

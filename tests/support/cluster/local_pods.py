@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
-from sharedlogkv_operator.core import constants
+from sharedlogkv.api import names
 from sharedlogkv_operator.core.access.store_secrets import parse_entries
 from sharedlogkv_operator.core.children.manifests import MOUNT_ROOT
 from sharedlogkv_operator.core.model.pods import SECRETS_VERSION
@@ -130,7 +130,7 @@ class LocalPods:
         conditions = {found["type"]: found["status"] for found in pod["status"].get("conditions", [])}
         if conditions.get("Ready") == str(is_ready):
             return
-        container = {"name": constants.CONTAINER, "image": "", "imageID": "", "ready": is_ready, "restartCount": 0}
+        container = {"name": names.CONTAINER, "image": "", "imageID": "", "ready": is_ready, "restartCount": 0}
         status = {
             "phase": "Running",
             "podIP": local.address,
@@ -170,7 +170,7 @@ def _is_ready(address: str) -> bool:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     try:
-        with closing(http.client.HTTPSConnection(address, constants.ADMIN_PORT, timeout=2, context=context)) as probe:
+        with closing(http.client.HTTPSConnection(address, names.ADMIN_PORT, timeout=2, context=context)) as probe:
             probe.request("GET", "/readyz")
             return probe.getresponse().status == 200
     except OSError:

@@ -14,10 +14,10 @@ from typing import Final
 
 import aiohttp
 
+from sharedlogkv.api import names
 from sharedlogkv_operator.clients.kafka import ConfluentAdmin
 from sharedlogkv_operator.clients.kafka_pool import KafkaPool
 from sharedlogkv_operator.clients.replicas import HttpReplicaClient
-from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.children.manifests import MOUNT_ROOT
 from sharedlogkv_operator.core.model.conditions import Condition
 from sharedlogkv_operator.metrics import Metrics
@@ -78,7 +78,7 @@ class RunningStore:
         credentials = Credentials.from_admin_secret(self._world.kube.secrets["demo", "store-admin"])
         async with aiohttp.request(
             method,
-            f"https://{self._address}:{constants.HTTP_PORT}/v1/kv/{key}",
+            f"https://{self._address}:{names.HTTP_PORT}/v1/kv/{key}",
             data=value,
             headers={"Authorization": f"Bearer {credentials.token}"},
             ssl=credentials.tls_context(),

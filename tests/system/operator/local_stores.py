@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from sharedlogkv_operator.core import constants
+from sharedlogkv.api import names
 from tests.support.cluster.kubernetes import KubeApi, condition, until
 from tests.support.cluster.local_pods import local_pods, read_admin_credentials
 from tests.support.operator.process import running
@@ -51,7 +51,7 @@ class LocalStores:
     async def connect(self, name: str) -> ReplicaClient:
         """Return a client of the store's only pod, with the admin's credentials."""
         credentials = await read_admin_credentials(self.api, self.namespace, name)
-        return ReplicaClient(await self.find_address(name), constants.HTTP_PORT, credentials)
+        return ReplicaClient(await self.find_address(name), names.HTTP_PORT, credentials)
 
     async def await_condition(self, name: str, type_: str, reason: str) -> None:
         """Wait until the condition of the store has this reason."""

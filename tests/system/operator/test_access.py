@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from sharedlogkv_operator.core import constants
+from sharedlogkv.api import names
 from sharedlogkv_operator.core.access.store_secrets import parse_entries
 from tests.support.cluster.kubectl import Cluster
 from tests.support.cluster.kubernetes import condition, until
@@ -55,9 +55,7 @@ async def test_changed_secrets_reach_a_replica_without_a_resync(cluster: Cluster
         admin = await read_admin_credentials(api, namespace, "store")
         monitor = parse_entries(await api.get("Secret", namespace, "store-operator"))["monitor-token"].decode()
 
-        async def expect(
-            status: int, token: str | None, port: int = constants.HTTP_PORT, path: str = "/v1/kv/k"
-        ) -> None:
+        async def expect(status: int, token: str | None, port: int = names.HTTP_PORT, path: str = "/v1/kv/k") -> None:
             async def has_status() -> bool:
                 return (
                     await asyncio.to_thread(ask, pod["status"]["podIP"], port, replace(admin, token=token), path)
@@ -70,7 +68,7 @@ async def test_changed_secrets_reach_a_replica_without_a_resync(cluster: Cluster
             await expect(404, token)
         await expect(401, None)
         await expect(403, monitor)
-        await expect(200, monitor, constants.ADMIN_PORT, "/metrics")
+        await expect(200, monitor, names.ADMIN_PORT, "/metrics")
 
         await api.patch("Secret", namespace, "shop", {"stringData": {"token": NEW_TOKEN}})
         await expect(404, NEW_TOKEN)

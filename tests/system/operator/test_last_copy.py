@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from sharedlogkv.api import names
 from sharedlogkv_operator.clients.kafka import ConfluentAdmin
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.model.pods import read_variables
@@ -26,7 +27,7 @@ async def run_silent_replica(store: Store) -> None:
 
     await until(has_pod, what="the pod", timeout_seconds=60)
     [pod] = await list_replicas(store)
-    states = {constants.CONTAINER: RUNNING, "sidecar": {"waiting": {"reason": "CrashLoopBackOff"}}}
+    states = {names.CONTAINER: RUNNING, "sidecar": {"waiting": {"reason": "CrashLoopBackOff"}}}
     status = {"podIP": "127.0.0.1", "containerStatuses": [{"name": name, "state": states[name]} for name in states]}
     path = f"{KINDS['Pod'].format(namespace=store.namespace)}/{pod['metadata']['name']}/status"
     assert (await store.api.request("PATCH", path, body={"status": status}, content_type=MERGE))[0] == 200
@@ -40,7 +41,7 @@ async def test_the_pod_is_held_and_backed_up_until_a_rescue_replaces_it(store: S
     await admin.delete_topic(store.topic)
     await until(lambda: is_absent(admin, store.topic), what="the topic's end")
 
-    await store.annotate({constants.RESCUE_ANNOTATION: json.dumps({"topicId": former})})
+    await store.annotate({names.RESCUE_ANNOTATION: json.dumps({"topicId": former})})
     await store.reconcile()
     status = (await store.read())["status"]
     assert (status["rescue"]["state"], await store.condition("LastCopy")) == ("Holding", ("True", "TopicLost"))
@@ -49,7 +50,7 @@ async def test_the_pod_is_held_and_backed_up_until_a_rescue_replaces_it(store: S
     assert job["metadata"]["name"] == status["topic"]["lastCopy"]["backupJob"]
 
     request = {"topicId": former, "to": f"{store.servers}/{store.topic}"}
-    await store.annotate({constants.RESCUE_ANNOTATION: json.dumps(request)})
+    await store.annotate({names.RESCUE_ANNOTATION: json.dumps(request)})
     await store.reconcile()
     assert (await store.read("Deployment"))["spec"]["strategy"] == {"type": "Recreate"}, await store.message()
 
@@ -59,5 +60,5 @@ async def test_the_pod_is_held_and_backed_up_until_a_rescue_replaces_it(store: S
 
     await until(rolls_again, what="the usual strategy", timeout_seconds=60)
     [variables] = map(read_variables, await list_replicas(store))
-    assert variables[constants.ENV_TOPIC_ID] == await store.bound_id() != former
+    assert variables[names.ENV_TOPIC_ID] == await store.bound_id() != former
     assert variables[constants.ENV_AWAIT_RESTORE] == "true"

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from sharedlogkv_operator.core import constants
+from sharedlogkv.api import names
 from sharedlogkv_replica.core.records import Entry
 from tests.support.cluster.kubectl import Cluster
 from tests.support.cluster.kubernetes import KubeApi, build_store, condition, connect, until
@@ -117,7 +117,7 @@ class Stores(LocalStores):
 
         async def has_ended() -> bool:
             with socket.socket() as probe:
-                return probe.connect_ex((address, constants.ADMIN_PORT)) != 0
+                return probe.connect_ex((address, names.ADMIN_PORT)) != 0
 
         await self.follow(command)
         await until(has_ended, what="the end of the replica", timeout_seconds=START_SECONDS)

@@ -6,13 +6,13 @@ import json
 
 import pytest
 
+from sharedlogkv.api import names
 from sharedlogkv.cli.arguments import parse_arguments
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.kubectl import Kubectl
 from sharedlogkv.cli.plugin.lifecycle.command import run_operation
 from sharedlogkv.cli.plugin.rescue.patches import apply_patch
 from sharedlogkv.cli.plugin.shell_completion import show_completions
-from sharedlogkv_operator.core import constants
 from tests.support import virtual_time
 
 TIME = "2026-03-01T12:00:00Z"
@@ -55,7 +55,7 @@ class ScriptedCluster:
 
     def elect(self, letter):
         self.store["status"]["leader"] = {"name": f"shop-{letter}", "term": 7}
-        self.store["metadata"]["annotations"].pop(constants.TRANSFER_ANNOTATION, None)
+        self.store["metadata"]["annotations"].pop(names.TRANSFER_ANNOTATION, None)
 
     def report(self, type_, status, reason):
         self.conditions[type_] = {"type": type_, "status": status, "reason": reason}
@@ -224,7 +224,7 @@ def test_the_first_of_two_promotions_wins(cluster):
 
 
 def test_a_failed_promotion_has_the_cause_from_the_operator(cluster):
-    message = f"{constants.TRANSFER_ANNOTATION}=shop-b failed: it lags"
+    message = f"{names.TRANSFER_ANNOTATION}=shop-b failed: it lags"
     cluster.events = [{"reason": "LeaderTransferFailed", "message": message, "lastTimestamp": TIME}]
     results = cluster.run("promote b", steps=[lambda: cluster.elect("a")])
     assert results == [f"4 shop-b does not lead; the leader is shop-a ({message})"]
@@ -239,7 +239,7 @@ def test_an_impossible_promotion_is_refused(cluster):
         assert f"writeMode is {mode}" in cluster.refuse("promote")
 
 
-@pytest.mark.parametrize("annotation", [constants.PAUSED_ANNOTATION, constants.PLAN_ANNOTATION])
+@pytest.mark.parametrize("annotation", [names.PAUSED_ANNOTATION, names.PLAN_ANNOTATION])
 def test_a_paused_store_is_not_changed(cluster, annotation):
     cluster.store["metadata"]["annotations"][annotation] = "true"
     assert all(annotation in cluster.refuse(verb) for verb in VERBS)
@@ -255,7 +255,7 @@ def test_the_last_copy_stays(cluster, condition):
 
 def test_a_rescue_is_not_disturbed(cluster):
     cluster.store["status"]["topic"] = {"id": "t"}
-    cluster.store["metadata"]["annotations"][constants.RESCUE_ANNOTATION] = '{"topicId":"t"}'
+    cluster.store["metadata"]["annotations"][names.RESCUE_ANNOTATION] = '{"topicId":"t"}'
     assert all("is being rescued" in cluster.refuse(verb) for verb in VERBS)
 
 

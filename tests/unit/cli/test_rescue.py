@@ -3,7 +3,9 @@
 from dataclasses import replace
 
 import pytest
+from msgspec import structs
 
+from sharedlogkv.api.rescue import RescueRequest
 from sharedlogkv.cli.arguments import parse_arguments
 from sharedlogkv.cli.backup.age_keys import NO_KEYS
 from sharedlogkv.cli.backup.header import AccountSummary
@@ -19,7 +21,7 @@ from sharedlogkv.cli.plugin.rescue.plan import (
     require_restored,
     require_saved_content,
 )
-from sharedlogkv.cli.plugin.rescue.progress import Progress, RescueRequest
+from sharedlogkv.cli.plugin.rescue.progress import Progress
 from sharedlogkv.cli.plugin.rescue.screen import format_plan
 from sharedlogkv.cli.plugin.rescue.switch import Switch
 from tests.support.rescue_states import HEADER, MOVE, NEW_FILE, REQUEST, SAVED, build_progress, observe, replica
@@ -47,7 +49,7 @@ def test_the_new_topic_keeps_the_name_if_it_is_free(progress, changes, destinati
 
 @pytest.mark.parametrize("changes", [{}, MOVE])
 def test_the_repetition_of_a_finished_rescue_does_nothing(changes):
-    finished = build_progress(replace(REQUEST, topic_id="former"), name="shop.next")
+    finished = build_progress(structs.replace(REQUEST, topic_id="former"), name="shop.next")
     assert not needs_rescue(finished, observe(replica(writes="Accepted")), changes, STAYS_PLAIN)
 
 
@@ -102,7 +104,12 @@ def test_a_possible_loss_is_shown_and_needs_its_own_option(found, words):
         (build_progress(), observe(replica(lost=True)), SAVED, "not the file of this rescue"),
         (build_progress(RescueRequest("old", is_cancelling=True)), observe(replica()), NEW_FILE, "--cancel first"),
         (build_progress(REQUEST, has_switched=True), observe(), NEW_FILE, "saved as /rescue.slkv.gz"),
-        (build_progress(replace(REQUEST, content="other"), has_switched=True), observe(), SAVED, "the one of other"),
+        (
+            build_progress(structs.replace(REQUEST, content="other"), has_switched=True),
+            observe(),
+            SAVED,
+            "the one of other",
+        ),
     ],
 )
 def test_a_rescue_that_cannot_work_is_refused_before_any_change(progress, found, file, words):
@@ -116,7 +123,7 @@ def test_an_interrupted_rescue_keeps_its_changes_and_can_take_them_back():
     first = plan(before, observe(replica()), parse_arguments(words, {}, is_plugin=True).changes)
     spec = apply_patch(before.manifest["spec"], first.changes)
     assert spec == {"writeMode": "Leader", "kafka": {"bootstrapServers": "new:9092", "tls": {}}}
-    interrupted = build_progress(replace(REQUEST, changes=first.changes, undo=first.undo), **spec)
+    interrupted = build_progress(structs.replace(REQUEST, changes=first.changes, undo=first.undo), **spec)
     assert plan(interrupted, observe(replica())) == first
     assert apply_patch(spec, interrupted.undo) == before.manifest["spec"]
 
@@ -127,7 +134,7 @@ def test_a_saved_file_is_not_replaced_by_a_worse_replica(found):
 
 
 def test_a_file_that_no_command_has_verified_is_a_risk_without_a_replica():
-    interrupted = build_progress(replace(REQUEST, content=""))
+    interrupted = build_progress(structs.replace(REQUEST, content=""))
     with pytest.raises(CommandFailed, match=r"no replica confirms .* wait for a Ready pod"):
         refuse_risks(plan(interrupted, observe(), file=SAVED).risks, allows_data_loss=False)
     assert plan(interrupted, observe(replica(8)), file=SAVED).risks == []
@@ -151,7 +158,7 @@ def test_the_file_of_a_switched_store_is_verified_also_without_the_annotation():
     ],
 )
 async def test_a_takeover_keeps_a_verification_unless_a_replica_is_ahead_of_the_file(content, found, kept):
-    progress, written = build_progress(replace(REQUEST, content=content)), []
+    progress, written = build_progress(structs.replace(REQUEST, content=content)), []
 
     class InterruptedStore:
         async def read_for_update(self):

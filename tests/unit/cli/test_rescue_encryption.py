@@ -2,10 +2,10 @@
 
 import asyncio
 import base64
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from msgspec import structs
 
 from sharedlogkv.cli.backup.age_keys import NO_KEYS, AgeKeys, derive_recipient, generate_identity
 from sharedlogkv.cli.backup.file_format import BackupReader, open_writer
@@ -80,7 +80,7 @@ def test_there_is_no_plan_if_new_pods_could_not_start(entries, seen, words):
 
 
 def test_a_resumed_rescue_remembers_the_remaining_steps_and_never_retires_the_present_key():
-    request = replace(REQUEST, plain_topics=("former at old:9092",), retired_keys=("keys/a", "keys/b"))
+    request = structs.replace(REQUEST, plain_topics=("former at old:9092",), retired_keys=("keys/a", "keys/b"))
     progress = build_store(NEEDS_A, "a", request, has_switched=True, backup={})
     planned = plan(progress, {"a": A}, FILE._replace(header=HEADER))
     assert (planned.switches, planned.plain_topics, planned.retired_keys) == (False, request.plain_topics, ("keys/b",))

@@ -12,8 +12,8 @@ import msgspec
 import pytest
 import yaml
 
+from sharedlogkv.api.names import KAFKA_AUDIENCES
 from sharedlogkv.inputs.files import UnusableFile
-from sharedlogkv_operator.clients.identity_tokens import AUDIENCES_ANNOTATION
 from sharedlogkv_operator.core.model.kafka_login import build_login
 from sharedlogkv_operator.core.model.kafka_spec import KafkaSpec
 from sharedlogkv_replica.errors import ConfigError
@@ -159,7 +159,7 @@ def test_a_login_without_a_password_marks_what_the_check_cannot_know(
     output = describe(words)
     validator.validate(read_spec(output))
     assert list_marked(output) == [*marked, "serviceAccountName"]
-    assert f"kubectl annotate serviceaccount kafka-store {AUDIENCES_ANNOTATION}={audience}" in output
+    assert f"kubectl annotate serviceaccount kafka-store {KAFKA_AUDIENCES}={audience}" in output
     assert "after you have settled each comment with EDIT" in output
     assert ("\n# EDIT: " in output) == (audience in ("AUDIENCE", "//iam")), "a command has a placeholder"
     if "workloadIdentityProvider" not in marked:

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import yaml
 
-from sharedlogkv.api import reasons
+from sharedlogkv.api import names, reasons
 from sharedlogkv_operator import config
 from sharedlogkv_operator.core import children, constants
 from sharedlogkv_operator.core.autoscaler.decision import Limit, Rule
@@ -46,9 +46,11 @@ def render() -> str:
     )
     metrics = ((name_series(m.name, m.type), m.type, m.documentation) for m in Metrics().registry.collect())
     labels = [
+        *_describe_constants(names, r"\w+_LABEL"),
         *_describe_constants(constants, r"\w+_LABEL"),
         *_describe_constants(pods, "DELETION_COST|MEMORY_LABEL|SECRETS_VERSION"),
     ]
+    annotations = [each for module in (names, constants) for each in _describe_constants(module, r"\w+_ANNOTATION")]
     return format_page(
         "# The resource and its operator",
         "## The resource",
@@ -60,7 +62,7 @@ def render() -> str:
         format_table(("field of the spec", "default", "meaning"), _list_fields(schema["properties"]["spec"])),
         format_table(("field of the status", "meaning"), status_fields),
         "## Annotations",
-        format_terms(("annotation of a store", "meaning"), _describe_constants(constants, r"\w+_ANNOTATION")),
+        format_terms(("annotation of a store", "meaning"), annotations),
         "## Children",
         f"The operator applies a store's children on the server side as `{constants.FIELD_MANAGER}`. It corrects its "
         "own fields, and keeps yours.",
@@ -74,7 +76,7 @@ def render() -> str:
         "The reason of `Ready` is the column `STATUS` of `kubectl get slkv`. docs/operations.md#runbook explains each "
         "reason.",
         format_table(
-            ("situation", "reasons"), ((text, format_names(names)) for text, names in group_reasons().items())
+            ("situation", "reasons"), ((text, format_names(words)) for text, words in group_reasons().items())
         ),
         "## Events",
         f"Each transition of {format_names(CONDITIONS_WITH_EVENTS)} is an event. So are these:",

@@ -6,13 +6,13 @@ from typing import Final
 
 import aiohttp
 
+from sharedlogkv.api.names import ADMIN_PORT
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.discovery import Credentials, StoreResource
 from sharedlogkv.cli.plugin.kubectl import LOOPBACK, Manifest
 from sharedlogkv.inputs.files import UnusableFile, create_client_context, read_file
 from sharedlogkv.inputs.typed import parse_path
 
-ADMIN_PORT: Final = 9090
 CONCURRENT_FORWARDS: Final = 8
 """Each replica needs its own kubectl process, and a store may have 100 replicas."""
 

@@ -7,6 +7,7 @@ import secrets
 from collections.abc import Sequence
 from typing import Final
 
+from sharedlogkv.api.names import STORE_LABEL
 from sharedlogkv.api.reasons import Reason
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.discovery import RESOURCE, StoreResource, find_store, warn_of_unused_credentials
@@ -48,7 +49,7 @@ async def _check_cron_job(store: StoreResource) -> None:
     if "encryption" in store.manifest.get("status", {}) and not store.manifest["spec"]["backup"].get("recipients"):
         advice = "put a public key from `age-keygen` into spec.backup.recipients, or name a TARGET and --recipient"
         raise CommandFailed(f"the store {store.name} is encrypted, and its backup would be plain; {advice}")
-    selector = f"--selector=sharedlog.dev/store={store.name}"
+    selector = f"--selector={STORE_LABEL}={store.name}"
     found = (await store.kubectl.get("cronjobs", selector, f"--field-selector=metadata.name={store.name}"))["items"]
     if not found or found[0]["spec"].get("suspend"):
         state = "is suspended or waits for a restore" if found else "has no CronJob yet"

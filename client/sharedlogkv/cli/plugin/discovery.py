@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass, field
 from typing import Final
 
+from sharedlogkv.api.names import ETCD_PORT, GROUP, HTTP_PORT, PLURAL, STORE_LABEL
 from sharedlogkv.cli.connection import Connection, build_token_reader
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.kubectl import LOOPBACK, Kubectl, Manifest
@@ -18,9 +19,7 @@ from sharedlogkv.cli.terminal import streams
 from sharedlogkv.client.backups import BackupSource
 from sharedlogkv.inputs.saved import to_utf8
 
-RESOURCE: Final = "sharedlogkvs.sharedlog.dev"
-DATA_PORT: Final = 8080
-ETCD_PORT: Final = 2379
+RESOURCE: Final = f"{PLURAL}.{GROUP}"
 RETRY_SECONDS: Final = 1.0
 
 
@@ -51,7 +50,7 @@ class StoreResource:
 
     async def list_pods(self) -> list[Manifest]:
         """Return the pods of the replicas."""
-        selector = f"app.kubernetes.io/component=replica,sharedlog.dev/store={self.name}"
+        selector = f"app.kubernetes.io/component=replica,{STORE_LABEL}={self.name}"
         return list((await self.kubectl.get("pods", f"--selector={selector}"))["items"])
 
     async def list_running_pods(self) -> list[str]:
@@ -142,7 +141,7 @@ async def connect(arguments: Arguments) -> AsyncIterator[Connection]:
 @contextlib.asynccontextmanager
 async def connect_to_store(store: StoreResource, arguments: Arguments) -> AsyncIterator[Connection]:
     """Like `connect`, for a store that was found before."""
-    pod_port = ETCD_PORT if arguments.handler.needs is Needs.ETCD_CONNECTION else DATA_PORT
+    pod_port = ETCD_PORT if arguments.handler.needs is Needs.ETCD_CONNECTION else HTTP_PORT
     if pod_port == ETCD_PORT and not store.manifest["spec"].get("etcd", {}).get("enabled"):
         raise CommandFailed(f"the store {store.name} has no etcd port; set spec.etcd.enabled to true")
     pod = await _choose_pod(store)
@@ -155,7 +154,7 @@ async def connect_to_pod(store: StoreResource, arguments: Arguments, pod: str) -
     """Yield a source that stays with the present process of one pod, which need not be Ready."""
     async with (
         _prepare_connection(store, arguments) as build,
-        store.kubectl.forward(pod, DATA_PORT) as forward,
+        store.kubectl.forward(pod, HTTP_PORT) as forward,
         BackupSource.of(build(forward.port).build_store()).pin(0) as source,
     ):
         yield source

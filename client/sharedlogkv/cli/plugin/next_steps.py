@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
+from sharedlogkv.api.names import NEARLY_FULL_RATIO
 from sharedlogkv.api.reasons import EDIT, LIST_OPERATORS, RESCUE, Reason
 from sharedlogkv.cli.plugin.advice import CREATION_STEPS, POD_STEPS, SCALING_STEPS, STEPS, Step
 from sharedlogkv.cli.plugin.report import Report
@@ -16,9 +17,8 @@ _LAST_COPY: Final = Step(
     "Do not restart the pods: they may have the only copy of some data. Save it.", RESCUE, f"{RUNBOOK}#the-last-copy"
 )
 
-_NEARLY_FULL_RATIO: Final = 0.8
 _QUOTA: Final = Step(
-    f"A quota has reached {_NEARLY_FULL_RATIO:.0%}. At 100%, writes fail. Delete keys of its "
+    f"A quota has reached {NEARLY_FULL_RATIO:.0%}. At 100%, writes fail. Delete keys of its "
     "prefix, or raise it in spec.access.quotas. No replica restarts.",
     EDIT,
     f"{RUNBOOK}#sharedlogkvquotanearlyfull",
@@ -92,7 +92,7 @@ def _find_steps(report: Report) -> Iterator[Step]:
     if _is_ready_outdated(report):
         text = "A replica or the leader is missing. If Ready does not show this soon, check that the operator runs."
         yield Step(text, LIST_OPERATORS, f"{RUNBOOK}#the-operator")
-    if any(quota.used_ratio >= _NEARLY_FULL_RATIO for quota in report.quotas):
+    if any(quota.used_ratio >= NEARLY_FULL_RATIO for quota in report.quotas):
         yield _QUOTA
     if report.last_backup is not None and report.last_backup.warnings:
         yield Step(

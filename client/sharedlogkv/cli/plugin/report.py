@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
+from sharedlogkv.api.names import CONTAINER
 from sharedlogkv.cli.plugin.kubectl import Manifest
 
 EVENTS_SHOWN: Final = 5
-CONTAINER: Final = "replica"
 SERVING: Final = "Serving"
 
 _WRITE_MODES: Final = {mode.lower(): mode for mode in ("Leader", "Leaderless", "ReadOnly")}

@@ -12,6 +12,7 @@ from datetime import datetime
 from functools import partial
 from typing import Final
 
+from sharedlogkv.api import names
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.access.store_secrets import CA_VARIABLE_ENTRY, TOKEN_ENTRY, URL_ENTRY
 from sharedlogkv_operator.core.children.inherited_metadata import inherit
@@ -192,7 +193,7 @@ def name_restore_job(identity: Identity) -> str:
 
 def build_job_selector_text(identity: Identity, component: str) -> str:
     """Return the selector of the store's Jobs for `BACKUP` or `RESTORE`, and of their pods."""
-    return f"{COMPONENT_LABEL}={component},{constants.STORE_LABEL}={identity.name}"
+    return f"{COMPONENT_LABEL}={component},{names.STORE_LABEL}={identity.name}"
 
 
 def build_clone_selector_text(source: Identity) -> str:
@@ -204,8 +205,8 @@ def list_job_peers(resource: Resource, *, is_cloned: bool) -> list[Manifest]:
     """Return the pods of Jobs that need the store's data port, as sources of a NetworkPolicy."""
     name, spec = resource.identity.name, resource.spec
     selectors = [
-        (spec.backup is not None, {COMPONENT_LABEL: BACKUP, constants.STORE_LABEL: name}),
-        (spec.bootstrap is not None, {COMPONENT_LABEL: RESTORE, constants.STORE_LABEL: name}),
+        (spec.backup is not None, {COMPONENT_LABEL: BACKUP, names.STORE_LABEL: name}),
+        (spec.bootstrap is not None, {COMPONENT_LABEL: RESTORE, names.STORE_LABEL: name}),
         (is_cloned, {COMPONENT_LABEL: RESTORE, constants.SOURCE_LABEL: name}),
     ]
     return [{"podSelector": {"matchLabels": labels}} for is_needed, labels in selectors if is_needed]

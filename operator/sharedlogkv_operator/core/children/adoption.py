@@ -11,6 +11,7 @@ restored copy names the tool that has restored it.
 from collections.abc import Mapping
 from typing import Final
 
+from sharedlogkv.api import names
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.children.manifests import build_labels, build_owner_reference
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
@@ -97,7 +98,7 @@ def _take_over_fields(kind: str, live: JsonObject) -> list[JsonObject] | None:
     if not updates or any(ours.items() <= entry.items() for entry in entries):
         return None
     # Without any managed field, the API server would give all fields to the manager `before-first-apply`.
-    fields: JsonObject = {"f:metadata": {"f:labels": {f"f:{constants.STORE_LABEL}": {}}}}
+    fields: JsonObject = {"f:metadata": {"f:labels": {f"f:{names.STORE_LABEL}": {}}}}
     if (path := REMOVABLE_FIELDS.get(kind)) is not None:
         for entry in updates:
             fields = _merge(fields, _select_path(get_object(entry, "fieldsV1"), path))

@@ -7,14 +7,14 @@ lists the inherited keys, by which a later patch finds the keys to remove.
 
 from typing import Final
 
-from sharedlogkv_operator.core import constants
+from sharedlogkv.api import names
 from sharedlogkv_operator.core.children.manifests import Manifest, add_metadata
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.model.resource import InheritedMetadata
 
 KEY_LISTS: Final = {
-    "labels": f"{constants.GROUP}/applied-labels",
-    "annotations": f"{constants.GROUP}/applied-annotations",
+    "labels": f"{names.GROUP}/applied-labels",
+    "annotations": f"{names.GROUP}/applied-annotations",
 }
 
 

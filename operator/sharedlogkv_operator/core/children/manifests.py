@@ -9,6 +9,7 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Final, Literal
 
+from sharedlogkv.api.names import ADMIN_PORT, CONTAINER, ENV_TOPIC_ID, ETCD_PORT, HTTP_PORT, STORE_LABEL
 from sharedlogkv.kafka.topic_settings import format_settings
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.children import kafka_settings
@@ -87,7 +88,7 @@ def build_service(
     if resource.spec.etcd.enabled:
         # The target is a name, so that a rollout sends no client to a pod without the port.
         # There is no appProtocol, because the port has both gRPC and HTTP/1.1.
-        ports.append({"name": "etcd", "port": constants.ETCD_PORT, "protocol": "TCP", "targetPort": "etcd"})
+        ports.append({"name": "etcd", "port": ETCD_PORT, "protocol": "TCP", "targetPort": "etcd"})
     spec: Manifest = {"type": service.type, "selector": build_selector(resource.identity), "ports": ports}
     optional = {
         "loadBalancerClass": service.load_balancer_class,
@@ -120,7 +121,7 @@ def build_endpoint(resource: Resource) -> str:
 
 def build_etcd_endpoint(resource: Resource) -> str | None:
     """Return the URL of etcd's API inside the cluster, or None if the store does not serve it."""
-    return f"{build_endpoint(resource)}:{constants.ETCD_PORT}" if resource.spec.etcd.enabled else None
+    return f"{build_endpoint(resource)}:{ETCD_PORT}" if resource.spec.etcd.enabled else None
 
 
 def build_network_policy(
@@ -137,15 +138,15 @@ def build_network_policy(
         for container in (*template.containers, *template.init_containers)
         for port in get_objects(container, "ports")
         # A sidecar's port must never open the other two ports. A rule without a number would open all ports.
-        if port.get("containerPort") not in (None, constants.PEER_PORT, constants.ADMIN_PORT)
+        if port.get("containerPort") not in (None, constants.PEER_PORT, ADMIN_PORT)
     ]
-    etcd_ports = [{"port": constants.ETCD_PORT}] if resource.spec.etcd.enabled else []
+    etcd_ports = [{"port": ETCD_PORT}] if resource.spec.etcd.enabled else []
     rules = [
-        *_allow(resource.spec.network_policy.clients, {"port": constants.HTTP_PORT}, *etcd_ports, *sidecar_ports),
-        *([] if resource.spec.network_policy.clients is None else _allow(jobs, {"port": constants.HTTP_PORT})),
+        *_allow(resource.spec.network_policy.clients, {"port": HTTP_PORT}, *etcd_ports, *sidecar_ports),
+        *([] if resource.spec.network_policy.clients is None else _allow(jobs, {"port": HTTP_PORT})),
         # In every write mode, because pods of the previous mode may still run. It includes pods that are not Ready.
         *_allow([own_pods], {"port": constants.PEER_PORT}),
-        *_allow(admin_clients, {"port": constants.ADMIN_PORT}),
+        *_allow(admin_clients, {"port": ADMIN_PORT}),
     ]
     spec: Manifest = {**own_pods, "policyTypes": ["Ingress"], "ingress": rules}
     return _build_child(resource.identity, api_version="networking.k8s.io/v1", kind="NetworkPolicy", spec=spec)
@@ -188,7 +189,7 @@ def build_pod_monitor(identity: Identity, settings: PodMonitorSettings) -> Manif
     }
     spec: Manifest = {
         "selector": {"matchLabels": build_selector(identity)},
-        "podTargetLabels": [constants.STORE_LABEL],
+        "podTargetLabels": [STORE_LABEL],
         "podMetricsEndpoints": [endpoint],
     }
     manifest = _build_child(identity, api_version="monitoring.coreos.com/v1", kind="PodMonitor", spec=spec)
@@ -250,7 +251,7 @@ def build_owner_reference(identity: Identity) -> Manifest:
 
 def build_selector(identity: Identity) -> dict[str, str]:
     """Return the labels that select the store's pods. Never change them: a Deployment's selector is immutable."""
-    return {COMPONENT_LABEL: "replica", constants.STORE_LABEL: identity.name}
+    return {COMPONENT_LABEL: "replica", STORE_LABEL: identity.name}
 
 
 def build_selector_text(identity: Identity) -> str:
@@ -368,12 +369,12 @@ def _build_container(resource: Resource, *, topic_id: str, owner: str, image: st
     spec = resource.spec
     environment: list[Manifest] = [
         {"name": constants.ENV_LOG, "value": build_log_url(spec.kafka.bootstrap_servers, spec.topic.name)},
-        {"name": constants.ENV_TOPIC_ID, "value": topic_id},
+        {"name": ENV_TOPIC_ID, "value": topic_id},
         {"name": constants.ENV_OWNER, "value": owner},
         {"name": constants.ENV_WRITE_MODE, "value": spec.write_mode.value},
         {"name": constants.ENV_NAME, "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}},
-        {"name": constants.ENV_HTTP_PORT, "value": str(constants.HTTP_PORT)},
-        {"name": constants.ENV_ADMIN_PORT, "value": str(constants.ADMIN_PORT)},
+        {"name": constants.ENV_HTTP_PORT, "value": str(HTTP_PORT)},
+        {"name": constants.ENV_ADMIN_PORT, "value": str(ADMIN_PORT)},
         {"name": constants.ENV_SHED_AT_LAG_SECONDS, "value": f"{spec.reads.shed_at_lag_seconds:g}"},
         {"name": constants.ENV_DEFAULT_CONSISTENCY, "value": spec.reads.default_consistency.value.lower()},
         {"name": constants.ENV_DEFAULT_MAX_LAG_SECONDS, "value": str(spec.reads.max_lag_seconds)},
@@ -401,8 +402,8 @@ def _build_container(resource: Resource, *, topic_id: str, owner: str, image: st
     if not spec.console.enabled:
         environment.append({"name": constants.ENV_CONSOLE, "value": "false"})
     ports: list[Manifest] = [
-        {"name": "http", "containerPort": constants.HTTP_PORT, "protocol": "TCP"},
-        {"name": "admin", "containerPort": constants.ADMIN_PORT, "protocol": "TCP"},
+        {"name": "http", "containerPort": HTTP_PORT, "protocol": "TCP"},
+        {"name": "admin", "containerPort": ADMIN_PORT, "protocol": "TCP"},
     ]
     if spec.write_mode is WriteMode.LEADER:
         environment += _build_leader_environment(spec.leader.lease_seconds)
@@ -414,9 +415,9 @@ def _build_container(resource: Resource, *, topic_id: str, owner: str, image: st
         # The replicas are ReadOnly while the write mode changes, and can't serve etcd's API then.
         if (etcd_endpoint := build_etcd_endpoint(resource)) is not None:
             environment += _build_etcd_environment(spec.etcd, etcd_endpoint)
-            ports.append({"name": "etcd", "containerPort": constants.ETCD_PORT, "protocol": "TCP"})
+            ports.append({"name": "etcd", "containerPort": ETCD_PORT, "protocol": "TCP"})
     container: Manifest = {
-        "name": constants.CONTAINER,
+        "name": CONTAINER,
         "image": image,
         "command": ["sharedlogkv-replica"],
         "env": [*environment, *spec.pod_template.env],
@@ -491,7 +492,7 @@ def _build_encryption_environment(resource: Resource) -> list[Manifest]:
 
 
 def _build_etcd_environment(etcd: EtcdSpec, endpoint: str) -> list[Manifest]:
-    values = {constants.ENV_ETCD_PORT: str(constants.ETCD_PORT), constants.ENV_ETCD_ADVERTISE_URLS: endpoint}
+    values = {constants.ENV_ETCD_PORT: str(ETCD_PORT), constants.ENV_ETCD_ADVERTISE_URLS: endpoint}
     if etcd.user_management:
         values[constants.ENV_ETCD_USER_MANAGEMENT] = "true"
     if etcd.max_txn_ops is not None:

@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from enum import Enum, auto
 from typing import Final
 
+from sharedlogkv.api import names
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.children.kafka_settings import parse_applied_kafka_spec, read_login_account
 from sharedlogkv_operator.core.children.manifests import Manifest, add_metadata, compute_digest
@@ -15,25 +16,25 @@ from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_ob
 from sharedlogkv_operator.core.model.pods import MEMORY_LABEL, read_encryption, read_template_variables
 from sharedlogkv_operator.core.model.resource import Resource
 
-GENERATION_LABEL: Final = f"{constants.GROUP}/applied-generation"
+GENERATION_LABEL: Final = f"{names.GROUP}/applied-generation"
 """The generation of the store from which the Deployment was built."""
 
-TEMPLATE_LABEL: Final = f"{constants.GROUP}/applied-template"
+TEMPLATE_LABEL: Final = f"{names.GROUP}/applied-template"
 """The digest of the pod template that the operator has built."""
 
-SETTINGS_LABEL: Final = f"{constants.GROUP}/applied-settings"
+SETTINGS_LABEL: Final = f"{names.GROUP}/applied-settings"
 """The digest of the stored fields that the child's pods are built from. It is the same in every release."""
 
-PINNED_LABEL: Final = f"{constants.GROUP}/applied-pinned-image"
+PINNED_LABEL: Final = f"{names.GROUP}/applied-pinned-image"
 """Present if the image is from `spec.image`."""
 
-STARTED_LABEL: Final = f"{constants.GROUP}/applied-upgrade-time"
+STARTED_LABEL: Final = f"{names.GROUP}/applied-upgrade-time"
 """The start of the latest upgrade, in Unix seconds."""
 
-TRIAL_LABEL: Final = f"{constants.GROUP}/applied-trial"
+TRIAL_LABEL: Final = f"{names.GROUP}/applied-trial"
 """Present from the store's turn for as long as its trial runs or fails."""
 
-PREVIOUS_IMAGE_ANNOTATION: Final = f"{constants.GROUP}/applied-previous-image"
+PREVIOUS_IMAGE_ANNOTATION: Final = f"{names.GROUP}/applied-previous-image"
 """The default image before the latest upgrade. An image that was replaced during its trial does not count."""
 
 NON_POD_FIELDS: Final = frozenset(
@@ -44,7 +45,7 @@ NON_POD_FIELDS: Final = frozenset(
 
 URGENT_VARIABLES: Final = (
     constants.ENV_LOG,
-    constants.ENV_TOPIC_ID,
+    names.ENV_TOPIC_ID,
     constants.ENV_OWNER,
     constants.ENV_WRITE_MODE,
 )
@@ -142,7 +143,7 @@ def read_label(owner: JsonObject, name: str) -> str | None:
 def read_image(deployment: JsonObject) -> str | None:
     """Return the replicas' image in the pod template, or None if it has no replica container."""
     containers = get_objects(deployment, "spec", "template", "spec", "containers")
-    return next((str(each.get("image")) for each in containers if each.get("name") == constants.CONTAINER), None)
+    return next((str(each.get("image")) for each in containers if each.get("name") == names.CONTAINER), None)
 
 
 def read_previous_image(deployment: JsonObject) -> str | None:

@@ -9,6 +9,7 @@ from datetime import datetime
 from enum import Enum, auto
 from typing import Final
 
+from sharedlogkv.api import names
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
 from sharedlogkv_operator.core.model.encryption import EncryptionSpec
@@ -22,13 +23,13 @@ DEFAULT_DEADLINE_SECONDS: Final = 600
 DELETION_COST: Final = "controller.kubernetes.io/pod-deletion-cost"
 """An annotation of pods. A scale-down deletes the pod with the lowest value first, so the leader has the highest."""
 
-SECRETS_VERSION: Final = f"{constants.GROUP}/secrets-version"
+SECRETS_VERSION: Final = f"{names.GROUP}/secrets-version"
 """An annotation of pods that changes with their Secrets. The kubelet then updates their volumes at once, instead of
 after about a minute."""
 
 SECOND_UPDATE_SECONDS: Final = 2
 
-MEMORY_LABEL: Final = f"{constants.GROUP}/applied-memory"
+MEMORY_LABEL: Final = f"{names.GROUP}/applied-memory"
 """A label of the Deployment: the memory limit that the operator has chosen, if it is above the spec's."""
 
 
@@ -200,7 +201,7 @@ def read_variables(pod: JsonObject) -> Mapping[str, str]:
     return {
         str(variable["name"]): str(variable["value"])
         for container in get_objects(pod, "spec", "containers")
-        if container.get("name") == constants.CONTAINER
+        if container.get("name") == names.CONTAINER
         for variable in get_objects(container, "env")
         if "value" in variable
     }
@@ -240,7 +241,7 @@ def _view_pod(pod: JsonObject) -> PodView:
     ready, created = get_object(conditions, "Ready"), _parse_time(metadata.get("creationTimestamp"))
     is_ready = ready.get("status") == "True"
     owners = [owner for owner in get_objects(metadata, "ownerReferences") if owner.get("kind") == "ReplicaSet"]
-    replica = next((container for container in containers if container.get("name") == constants.CONTAINER), {})
+    replica = next((container for container in containers if container.get("name") == names.CONTAINER), {})
     return PodView(
         name=str(metadata.get("name")),
         ip=find_address(pod),
@@ -249,7 +250,7 @@ def _view_pod(pod: JsonObject) -> PodView:
         created=created,
         deletion_cost=None if cost is None else str(cost),
         secrets_version=str(get_object(metadata, "annotations").get(SECRETS_VERSION, "")),
-        topic_id=read_variables(pod).get(constants.ENV_TOPIC_ID),
+        topic_id=read_variables(pod).get(names.ENV_TOPIC_ID),
         first_offset=read_first_offset(pod),
         replica_set=str(owners[0].get("name")),
         unready_since=None if is_ready else _parse_time(ready.get("lastTransitionTime")) or created,
@@ -286,7 +287,7 @@ def _measure_launch(replica: JsonObject, created: datetime | None) -> float:
 def _read_memory_limit(pod: JsonObject) -> str | None:
     for container in get_objects(pod, "spec", "containers"):
         limit = get_object(container, "resources", "limits").get("memory")
-        if container.get("name") == constants.CONTAINER and limit is not None:
+        if container.get("name") == names.CONTAINER and limit is not None:
             return str(limit)
     return None
 
@@ -309,8 +310,8 @@ def _describe_problem(conditions: Mapping[str, JsonObject], containers: Sequence
 
 
 def _is_sidecar_failing(containers: Sequence[JsonObject]) -> bool:
-    failing = {each.get("name", constants.CONTAINER) for each in containers if _describe_problem({}, [each])}
-    return bool(failing) and constants.CONTAINER not in failing
+    failing = {each.get("name", names.CONTAINER) for each in containers if _describe_problem({}, [each])}
+    return bool(failing) and names.CONTAINER not in failing
 
 
 def _describe_exit(terminated: JsonObject) -> str:

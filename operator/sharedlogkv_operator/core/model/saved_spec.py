@@ -20,7 +20,7 @@ from typing import Final
 
 import msgspec
 
-from sharedlogkv_operator.core.constants import GROUP
+from sharedlogkv.api.names import GROUP
 from sharedlogkv_operator.core.json_fields import ApiStruct, JsonObject, get_object, get_objects
 from sharedlogkv_operator.core.model.resource import PartialResource
 

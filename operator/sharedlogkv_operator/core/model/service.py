@@ -1,6 +1,6 @@
 """Decides whether a store's Service leads clients to its replicas."""
 
-from sharedlogkv_operator.core import constants
+from sharedlogkv.api import names
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
 
 
@@ -12,6 +12,6 @@ def find_service_problem(service: JsonObject | None, deployment: JsonObject) -> 
     selector, labels = get_object(spec, "selector"), get_object(get_object(template, "metadata"), "labels")
     if not selector or any(labels.get(name) != value for name, value in selector.items()):
         return "the Service with the store's name does not select its replicas"
-    if not any(port.get("targetPort") in ("http", constants.HTTP_PORT) for port in get_objects(spec, "ports")):
+    if not any(port.get("targetPort") in ("http", names.HTTP_PORT) for port in get_objects(spec, "ports")):
         return "the Service with the store's name has no port that leads to its replicas"
     return ""

@@ -2,14 +2,13 @@
 
 from typing import Final
 
+from sharedlogkv.api.names import NEARLY_FULL_RATIO
 from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.model.conditions import (
     Finding,
 )
 from sharedlogkv_operator.core.model.outcome import Replicas
 from sharedlogkv_operator.core.status.previous import Previous
-
-NEARLY_FULL_RATIO: Final = 0.8
 
 FULL_RATIO: Final = 0.99
 FULL_ROOM_BYTES: Final = 1 << 20

@@ -22,6 +22,7 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Final
 
+from sharedlogkv.api.names import NEARLY_FULL_RATIO
 from sharedlogkv.api.reasons import STALLED, Reason
 from sharedlogkv_operator.core.backup.backups import judge_backups
 from sharedlogkv_operator.core.children.rollout import describe_troubles, find_rollout
@@ -39,7 +40,7 @@ from sharedlogkv_operator.core.model.conditions import (
 from sharedlogkv_operator.core.model.outcome import Outcome, Replicas
 from sharedlogkv_operator.core.model.resource import PartialResource, Resource
 from sharedlogkv_operator.core.status.availability import SUSPENDED, find_outage, judge_availability
-from sharedlogkv_operator.core.status.fullness import NEARLY_FULL, NEARLY_FULL_RATIO
+from sharedlogkv_operator.core.status.fullness import NEARLY_FULL
 from sharedlogkv_operator.core.status.leader_elected import judge_leader
 from sharedlogkv_operator.core.status.notices import list_notices
 from sharedlogkv_operator.core.status.previous import Previous

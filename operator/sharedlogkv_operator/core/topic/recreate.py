@@ -6,7 +6,7 @@
 
 from typing import Final
 
-from sharedlogkv_operator.core import constants
+from sharedlogkv.api import names
 from sharedlogkv_operator.core.children.manifests import Manifest
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.model.outcome import Replicas
@@ -20,7 +20,7 @@ MAP_INCOMPLETE: Final = "MapIncomplete"
 
 def has_other_topic(deployment: JsonObject, topic_id: str) -> bool:
     """Return True if the Deployment's pod template names another topic."""
-    return read_template_variables(deployment).get(constants.ENV_TOPIC_ID, topic_id) != topic_id
+    return read_template_variables(deployment).get(names.ENV_TOPIC_ID, topic_id) != topic_id
 
 
 def is_rollout_blocked(binding: TopicBinding | None, replicas: Replicas | None) -> bool:

@@ -11,14 +11,15 @@ Removing the request ends the hold, but only the plugin resumes the writes. Whil
 
 from dataclasses import replace
 
+from sharedlogkv.api import names
 from sharedlogkv.api.reasons import Reason
-from sharedlogkv_operator.core import constants
+from sharedlogkv.api.rescue import RescueRequest
 from sharedlogkv_operator.core.json_fields import get_object
 from sharedlogkv_operator.core.model.backup_status import RestoreState
 from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.events import EventReason
 from sharedlogkv_operator.core.model.outcome import Event, Outcome
-from sharedlogkv_operator.core.model.rescue import RescueState, RescueStatus, parse_rescue_request, parse_rescue_status
+from sharedlogkv_operator.core.model.rescue import RescueState, RescueStatus, parse_rescue_status
 from sharedlogkv_operator.core.model.resource import Identity, Resource, WriteMode
 
 
@@ -29,21 +30,21 @@ def format_rescue_command(identity: Identity) -> str:
 
 def is_hold_requested(resource: Resource) -> bool:
     """Return True if a rescue of the bound topic is requested."""
-    request = parse_rescue_request(resource.annotations)
+    request = RescueRequest.parse(resource.annotations)
     return request is not None and resource.binding is not None and request.topic_id == resource.binding.id
 
 
 def is_move_requested(resource: Resource) -> bool:
     """Return True if the pods are held, and the plugin has saved their data."""
-    request, status = parse_rescue_request(resource.annotations), parse_rescue_status(resource.status)
+    request, status = RescueRequest.parse(resource.annotations), parse_rescue_status(resource.status)
     if request is None or status is None or not is_hold_requested(resource):
         return False
-    return request.to is not None and (status.topic_id, status.state) == (request.topic_id, RescueState.HOLDING)
+    return bool(request.to) and (status.topic_id, status.state) == (request.topic_id, RescueState.HOLDING)
 
 
 def is_rescue_target(resource: Resource) -> bool:
     """Return True if the spec names the topic to which a rescue moves the store."""
-    request = parse_rescue_request(resource.annotations)
+    request = RescueRequest.parse(resource.annotations)
     return request is not None and request.to == _name_target(resource)
 
 
@@ -51,8 +52,8 @@ def find_move_obstacle(resource: Resource) -> str | None:
     """Return the reason why the spec does not allow the requested move; None if it does."""
     if not is_rescue_target(resource):
         return f"the spec names {_name_target(resource)}, which is not the rescue's target; has a tool reverted it?"
-    request, encryption = parse_rescue_request(resource.annotations), resource.spec.encryption
-    key = None if encryption is None else f"{encryption.secret_name}/{encryption.key}"
+    request, encryption = RescueRequest.parse(resource.annotations), resource.spec.encryption
+    key = "" if encryption is None else f"{encryption.secret_name}/{encryption.key}"
     if request is not None and request.key != key:
         change = f"from {request.key or 'none'} to {key or 'none'}"
         return f"spec.encryption has changed {change} since the rescue's plan; has a tool reverted it?"
@@ -63,7 +64,7 @@ def find_move_obstacle(resource: Resource) -> str | None:
 
 def advance_rescue(resource: Resource, outcome: Outcome) -> Outcome:
     """Return the outcome with the next state of the rescue, or with its end."""
-    request, status = parse_rescue_request(resource.annotations), parse_rescue_status(resource.status)
+    request, status = RescueRequest.parse(resource.annotations), parse_rescue_status(resource.status)
     binding = resource.binding
     if binding is None:
         return outcome
@@ -112,8 +113,8 @@ def describe_rescue(resource: Resource, outcome: Outcome) -> Finding | None:
 
 def _would_save_plain_data(resource: Resource) -> bool:
     """Return True for the request of a plugin that knows no encryption. It saves nothing before the hold."""
-    request = parse_rescue_request(resource.annotations)
-    is_plain = request is not None and request.run is not None and request.file_secret is None
+    request = RescueRequest.parse(resource.annotations)
+    is_plain = request is not None and bool(request.run) and not request.file_secret
     return is_plain and (resource.encryption is not None or resource.spec.encryption is not None)
 
 
@@ -124,5 +125,5 @@ def _name_target(resource: Resource) -> str:
 
 
 def _end(resource: Resource, outcome: Outcome, *events: Event) -> Outcome:
-    finished = (*outcome.finished_annotations, *(resource.annotations.keys() & {constants.RESCUE_ANNOTATION}))
+    finished = (*outcome.finished_annotations, *(resource.annotations.keys() & {names.RESCUE_ANNOTATION}))
     return replace(outcome, is_rescue_over=True, finished_annotations=finished, events=(*outcome.events, *events))

@@ -21,6 +21,7 @@ from typing import Final
 
 from msgspec import structs
 
+from sharedlogkv.api import names
 from sharedlogkv.api.reasons import Reason
 from sharedlogkv.kafka.topic_settings import (
     CLEANUP_POLICY,
@@ -150,7 +151,7 @@ def recover_binding(resource: Resource, deployment: JsonObject) -> TopicBinding 
     A restored Deployment counts too. The Deployment does not record the topic's origin, so the topic counts as adopted
     and is never deleted.
     """
-    name, topic_id = resource.spec.topic.name, read_template_variables(deployment).get(constants.ENV_TOPIC_ID)
+    name, topic_id = resource.spec.topic.name, read_template_variables(deployment).get(names.ENV_TOPIC_ID)
     if topic_id is None or not names_topic(deployment, name):
         return None
     has_owner = bool(get_objects(deployment, "metadata", "ownerReferences"))
@@ -173,7 +174,7 @@ def recover_binding(resource: Resource, deployment: JsonObject) -> TopicBinding 
 
 def may_bind(resource: Resource) -> bool:
     """Return True if a pass might give the resource its first binding, or another binding."""
-    requests = {constants.ACCEPT_LOSS_ANNOTATION, constants.TAKE_OVER_ANNOTATION, constants.RESCUE_ANNOTATION}
+    requests = {constants.ACCEPT_LOSS_ANNOTATION, constants.TAKE_OVER_ANNOTATION, names.RESCUE_ANNOTATION}
     return resource.binding is None or not requests.isdisjoint(resource.annotations)
 
 

@@ -16,6 +16,7 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
+from sharedlogkv.api import names
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.errors import SpecInvalid
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
@@ -67,7 +68,7 @@ def find_writer(resource: Resource, pods: Iterable[JsonObject], *, topic_id: str
     own = resource.identity.key
     for pod in pods:
         variables = read_variables(pod)
-        if variables.get(constants.ENV_TOPIC_ID) != topic_id or variables.get(constants.ENV_WRITE_MODE) in harmless:
+        if variables.get(names.ENV_TOPIC_ID) != topic_id or variables.get(constants.ENV_WRITE_MODE) in harmless:
             continue
         writer = _parse_writer(pod)
         if writer.owner != own and not is_ended(pod):
@@ -90,7 +91,7 @@ def _creation_order(resource: Resource) -> tuple[str, str]:
 
 
 def _parse_writer(pod: JsonObject) -> Writer:
-    metadata, owner = get_object(pod, "metadata"), get_object(pod, "metadata", "labels").get(constants.STORE_LABEL)
+    metadata, owner = get_object(pod, "metadata"), get_object(pod, "metadata", "labels").get(names.STORE_LABEL)
     namespace = metadata.get("namespace")
     return Writer(f"{namespace}/{metadata.get('name')}", f"{namespace}/{owner}")
 

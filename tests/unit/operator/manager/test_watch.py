@@ -12,8 +12,8 @@ from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 from kubernetes.aio.client import Configuration
 
+from sharedlogkv.api.names import STORE_LABEL
 from sharedlogkv_operator.clients.cache import Cache, ObjectKey, parse_metadata
-from sharedlogkv_operator.core.constants import STORE_LABEL
 from sharedlogkv_operator.manager.watch import ChangeFilter, WatchEnded, Watcher
 from sharedlogkv_operator.metrics import Metrics
 from tests.support.cluster.kubernetes import until

@@ -1,15 +1,13 @@
 """The rules of `kubectl slkv promote`. Of two commands for different pods, the earlier one wins."""
 
 from collections.abc import Sequence
-from typing import Final
 
+from sharedlogkv.api.names import TRANSFER_ANNOTATION
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.discovery import RESOURCE
 from sharedlogkv.cli.plugin.kubectl import Manifest
 from sharedlogkv.cli.plugin.lifecycle.operation import Done, Patch, Pending
 from sharedlogkv.cli.plugin.lifecycle.state import StoreState
-
-ANNOTATION: Final = "sharedlog.dev/transfer-leader"
 
 
 class NotPromoted(CommandFailed):
@@ -23,7 +21,11 @@ class NotPromoted(CommandFailed):
         """Return this error with the operator's last event about the request."""
         reasons = ("LeaderTransferred", "LeaderTransferFailed")
         results = [each for each in events if each.get("reason") in reasons]
-        own = [each for each in results if each["message"].removeprefix(f"{ANNOTATION}=").startswith(f"{self._pod} ")]
+        own = [
+            each
+            for each in results
+            if each["message"].removeprefix(f"{TRANSFER_ANNOTATION}=").startswith(f"{self._pod} ")
+        ]
         last = max(own, key=lambda event: event["lastTimestamp"], default=None)
         is_failure = last is not None and last["reason"] == "LeaderTransferFailed"
         cause = last["message"] if last and is_failure else "another request or an election has followed"
@@ -38,21 +40,21 @@ class Promote:
         if pod:
             self._pod = _find_pod(before, pod)
         else:  # Join a transfer in progress.
-            self._pod = before.annotations.get(ANNOTATION) or _choose_follower(before)
+            self._pod = before.annotations.get(TRANSFER_ANNOTATION) or _choose_follower(before)
 
     def plan(self, state: StoreState) -> Patch | None:
         """Also ask for a pod that seems to lead, because the status may be outdated."""
         _require_election(state)
-        if (requested := state.annotations.get(ANNOTATION)) == self._pod:
+        if (requested := state.annotations.get(TRANSFER_ANNOTATION)) == self._pod:
             return None
         if requested:
             raise state.build_refusal(f"is moving its leader to {requested}; try again when the operator has done this")
-        return Patch(RESOURCE, state.resource, {"metadata": {"annotations": {ANNOTATION: self._pod}}})
+        return Patch(RESOURCE, state.resource, {"metadata": {"annotations": {TRANSFER_ANNOTATION: self._pod}}})
 
     def judge(self, state: StoreState) -> Pending | Done:
         """Wait for the removal of the annotation. The operator writes the status and the event before it."""
         _require_election(state)
-        if state.annotations.get(ANNOTATION) == self._pod:
+        if state.annotations.get(TRANSFER_ANNOTATION) == self._pod:
             return Pending(f"waiting for the operator to make {self._pod} the leader", awaits_operator=True)
         if state.leader != self._pod:
             raise NotPromoted(self._pod, state.leader)

@@ -2,15 +2,13 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Final
 
+from sharedlogkv.api.names import PAUSED_ANNOTATION, PLAN_ANNOTATION
 from sharedlogkv.api.reasons import Reason
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.kubectl import Manifest
 from sharedlogkv.cli.plugin.report import build_report, find_condition, is_ready, is_reconciled
 from sharedlogkv.cli.plugin.rescue.progress import Progress
-
-_PAUSE_ANNOTATIONS: Final = ("sharedlog.dev/paused", "sharedlog.dev/plan")
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,7 +99,7 @@ class StoreState:
 
     def require_unpaused(self) -> None:
         """Refuse a paused store. A request would take effect unexpectedly, at the end of the pause."""
-        for annotation in _PAUSE_ANNOTATIONS:
+        for annotation in (PAUSED_ANNOTATION, PLAN_ANNOTATION):
             if self.annotations.get(annotation) == "true":
                 raise self.build_refusal(f"is paused; remove its annotation {annotation} first")
 

@@ -5,10 +5,10 @@ from collections.abc import Callable
 from datetime import datetime
 from typing import NamedTuple
 
+from sharedlogkv.api.names import CONTAINER
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.kubectl import Kubectl, Manifest
 from sharedlogkv.cli.plugin.logs.lines import LogLine, parse_line
-from sharedlogkv.cli.plugin.report import CONTAINER
 
 
 class Container(NamedTuple):

@@ -8,6 +8,8 @@ from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from typing import Final
 
+from sharedlogkv.api.names import ENV_TOPIC_ID, RESCUE_ANNOTATION
+from sharedlogkv.api.rescue import RescueRequest
 from sharedlogkv.cli.connection import Connection
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.admin_port import fetch_statuses
@@ -15,11 +17,10 @@ from sharedlogkv.cli.plugin.discovery import RESOURCE, Credentials, StoreResourc
 from sharedlogkv.cli.plugin.kubectl import Manifest
 from sharedlogkv.cli.plugin.report import is_ready, is_running
 from sharedlogkv.cli.plugin.rescue.observation import LONGEST_WRITE_SECONDS, Observation
-from sharedlogkv.cli.plugin.rescue.progress import ANNOTATION, Progress, RescueRequest
+from sharedlogkv.cli.plugin.rescue.progress import Progress
 from sharedlogkv.client.backups import BackupSource
 
 POLL_SECONDS: Final = 0.5
-TOPIC_ID_VARIABLE: Final = "SLKV_REPLICA_TOPIC_ID"
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +78,7 @@ class RescuedStore:
     ) -> bool:
         """Set or remove the annotation, and patch the spec. Return False if the resource is no longer as `seen`."""
         version = seen.manifest["metadata"]["resourceVersion"]
-        metadata = {"resourceVersion": version, "annotations": {ANNOTATION: request and request.encode()}}
+        metadata = {"resourceVersion": version, "annotations": {RESCUE_ANNOTATION: request and request.encode()}}
         name, patch = f"{RESOURCE}/{self.resource.name}", {"metadata": metadata, "spec": changes}
         return await self.resource.kubectl.patch(name, patch, is_dry_run=is_dry_run)
 
@@ -107,7 +108,7 @@ class RescuedStore:
     async def has_ready_pod(self, topic_id: str) -> bool:
         """Return whether pods are Ready, and all of them read this topic."""
         ready = [pod["spec"]["containers"] for pod in await self.resource.list_pods() if is_ready(pod)]
-        variable = {"name": TOPIC_ID_VARIABLE, "value": topic_id}
+        variable = {"name": ENV_TOPIC_ID, "value": topic_id}
         return bool(ready) and all(any(variable in each.get("env", ()) for each in pod) for pod in ready)
 
     async def _set_writes(self, path: str, state: str) -> Observation:

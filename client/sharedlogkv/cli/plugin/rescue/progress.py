@@ -1,81 +1,18 @@
 """The progress of a rescue, as the resource has it: the command's annotation, and the operator's `status.rescue`."""
 
-import json
-from dataclasses import dataclass, field
-from typing import Final, Self
+from dataclasses import dataclass
 
 from sharedlogkv.api.reasons import Mark, select
+from sharedlogkv.api.rescue import RescueRequest
 from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.plugin.kubectl import Manifest
 from sharedlogkv.cli.plugin.report import find_condition
 from sharedlogkv.cli.plugin.rescue.patches import apply_patch
 
-ANNOTATION: Final = "sharedlog.dev/rescue"
-_MEMBERS: Final = {
-    "topicId": ("topic_id", str),
-    "run": ("run", str),
-    "file": ("file", str),
-    "content": ("content", str),
-    "changes": ("changes", dict),
-    "to": ("to", str),
-    "undo": ("undo", dict),
-    "key": ("key", str),
-    "fileSecret": ("file_secret", str),
-    "plainTopics": ("plain_topics", tuple),
-    "retiredKeys": ("retired_keys", tuple),
-    "cancelling": ("is_cancelling", bool),
-}
-
 
 def describe_content(header: Header) -> str:
     """Return the words by which a rescue recognizes its file, also under another name."""
     return f"store {header.store} at revision {header.revision} with {header.expected_keys} keys"
-
-
-@dataclass(frozen=True, slots=True)
-class RescueRequest:
-    """The annotation. The operator reads only `topic_id`, `run`, `to`, `key` and `file_secret`.
-
-    Attributes:
-        topic_id: the topic that the store leaves.
-        run: random id of the command that owns the rescue.
-        file: the absolute path of the file.
-        content: `describe_content` of the file, once it is verified.
-        changes: the planned patch of the spec.
-        to: `SERVERS/TOPIC`. It requests the switch, and comes together with the changes.
-        undo: the patch that takes the changes back, while the spec has them.
-        is_cancelling: the writes may have resumed.
-        key: `SECRET/NAME` of the new topic's key; empty for a plain topic.
-        file_secret: the Secret with the file's key; empty for a plain file.
-        plain_topics: see `RescuePlan`.
-        retired_keys: see `RescuePlan`.
-    """
-
-    topic_id: str
-    run: str = ""
-    file: str = ""
-    content: str = ""
-    changes: Manifest = field(default_factory=dict)
-    to: str = ""
-    undo: Manifest = field(default_factory=dict)
-    is_cancelling: bool = False
-    key: str = ""
-    file_secret: str = ""
-    plain_topics: tuple[str, ...] = ()
-    retired_keys: tuple[str, ...] = ()
-
-    @classmethod
-    def parse(cls, text: str) -> Self | None:
-        """Return None if the text is no request."""
-        try:
-            found = json.loads(text)
-            return cls(**{name: kind(found[member]) for member, (name, kind) in _MEMBERS.items() if member in found})
-        except (TypeError, ValueError):
-            return None
-
-    def encode(self) -> str:
-        """Return the value of the annotation."""
-        return json.dumps({member: value for member, (name, _) in _MEMBERS.items() if (value := getattr(self, name))})
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,7 +79,7 @@ class Progress:
     @property
     def request(self) -> RescueRequest | None:
         """The annotation, unless it is left over from a finished rescue."""
-        request = RescueRequest.parse(self.manifest["metadata"].get("annotations", {}).get(ANNOTATION, ""))
+        request = RescueRequest.parse(self.manifest["metadata"].get("annotations", {}))
         return request if request and request.topic_id in (self.topic.get("id"), self.rescue.get("topicId")) else None
 
     @property

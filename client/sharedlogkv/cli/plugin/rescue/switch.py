@@ -3,8 +3,10 @@
 import math
 import secrets
 import time
-from dataclasses import replace
 
+from msgspec.structs import replace
+
+from sharedlogkv.api.rescue import RescueRequest
 from sharedlogkv.cli.backup.age_keys import AgeKeys
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.options.rescue import RescueArguments
@@ -12,7 +14,7 @@ from sharedlogkv.cli.plugin.kubectl import Manifest
 from sharedlogkv.cli.plugin.rescue.cluster import RescuedStore
 from sharedlogkv.cli.plugin.rescue.file_key import require_stored
 from sharedlogkv.cli.plugin.rescue.plan import RescuePlan
-from sharedlogkv.cli.plugin.rescue.progress import Progress, RescueRequest, describe_content
+from sharedlogkv.cli.plugin.rescue.progress import Progress, describe_content
 from sharedlogkv.cli.plugin.rescue.saving import save_data
 from sharedlogkv.cli.terminal import streams
 
