@@ -4313,9 +4313,11 @@ spec:
             - name: SLKV_OPERATOR_ADMIN_CLIENTS
               value: '[{"namespaceSelector":{"matchLabels":{"kubernetes.io/metadata.name":"sharedlogkv-system"}},"podSelector":{"matchLabels":{"app.kubernetes.io/instance":"sharedlogkv","app.kubernetes.io/name":"sharedlogkv-operator"}}},{"namespaceSelector":{"matchLabels":{"kubernetes.io/metadata.name":"monitoring"}}}]'
             - name: SLKV_OPERATOR_UPGRADE_PAUSE_SECONDS
-              value: "30"
+              value: ""
             - name: SLKV_OPERATOR_UPGRADE_TIMEOUT_SECONDS
-              value: "900"
+              value: ""
+            - name: SLKV_OPERATOR_UPGRADE_MAX_WAVE_SIZE
+              value: ""
             - name: SLKV_OPERATOR_LEASE
               value: "sharedlogkv-system/sharedlogkv"
           ports:

@@ -25,8 +25,9 @@ resyncSeconds: 15
 logLevel: info
 
 upgrade:
-  pauseSeconds: 30
-  timeoutSeconds: 900
+  pauseSeconds: ""
+  timeoutSeconds: ""
+  maxWaveSize: ""
 
 networkPolicy:
   enabled: true

@@ -4,6 +4,7 @@ import argparse
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import timedelta
 from functools import partial
 from typing import Final, NoReturn, TypeVar
 
@@ -26,6 +27,7 @@ from sharedlogkv_operator.core.children.manifests import PodMonitorSettings
 from sharedlogkv_operator.core.errors import ConfigError
 from sharedlogkv_operator.core.json_fields import JsonObject
 from sharedlogkv_operator.core.topic.topic_prefixes import PLACEHOLDER, TOPIC_PREFIX, TopicPrefixes
+from sharedlogkv_operator.core.upgrade.trial import Pace
 
 T = TypeVar("T")
 
@@ -33,6 +35,11 @@ PREFIX: Final = "SLKV_OPERATOR_"
 LOG_LEVELS: Final = ("debug", "info", "warning", "error")
 CLUSTER_NAME: Final = re.compile(r"[A-Za-z0-9]([-.A-Za-z0-9]{0,61}[A-Za-z0-9])?")
 NAMESPACE: Final = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
+
+PAUSE_SECONDS: Final = 30
+TIMEOUT_SECONDS: Final = 900
+MAX_WAVE_SIZE: Final = 50
+"""The defaults of upgrades. With rollouts of a minute, 1,000 stores take about 40 minutes."""
 
 
 class _InvalidItems(ValueError):
@@ -57,6 +64,10 @@ def _whole_number(least: int, most: int) -> Callable[[str], int]:
 
 def _duration(least: int, most: int) -> Callable[[str], float]:
     return _expect(f"a duration from {least}s to {most}s", in_range(parse_seconds, minimum=least, maximum=most))
+
+
+def _optional(parse: Callable[[str], T]) -> Callable[[str], T | None]:
+    return lambda text: parse(text) if text else None
 
 
 def _json(type_: type[T], shape: str) -> Callable[[str], T | None]:
@@ -150,13 +161,23 @@ class Config:
         "JSON object with interval and labels. If set, each store gets a PodMonitor.",
         default_meaning="none",
     )
-    upgrade_pause_seconds: float = declare(
-        "30", _duration(0, 86400), "Time for which an upgraded store must serve before the next store is upgraded."
+    upgrade_pause_seconds: float | None = declare(
+        "",
+        _optional(_duration(0, 86400)),
+        "Time for which an upgraded store must serve before it makes room for the next stores.",
+        default_meaning=str(PAUSE_SECONDS),
     )
-    upgrade_timeout_seconds: float = declare(
-        "900",
-        _duration(0, 86400),
+    upgrade_timeout_seconds: float | None = declare(
+        "",
+        _optional(_duration(0, 86400)),
         "Time in which a store's first new pod must be ready, or the upgrade halts. 0: it never halts.",
+        default_meaning=str(TIMEOUT_SECONDS),
+    )
+    upgrade_max_wave_size: int | None = declare(
+        "",
+        _optional(_whole_number(1, 10000)),
+        "Largest number of stores that are upgraded at the same time. The waves double up to this size.",
+        default_meaning=f"{MAX_WAVE_SIZE}, or 1 if the pause or the timeout is set",
     )
     network_policies: bool = declare("true", parse_boolean, "false removes the NetworkPolicies of all stores.")
     admin_clients: Sequence[JsonObject] | None = declare(
@@ -179,6 +200,16 @@ class Config:
     def allowed_topics(self) -> TopicPrefixes:
         """The topics that each namespace may use, by both settings of prefixes."""
         return TopicPrefixes(self.topic_prefixes, self.extra_topic_prefixes)
+
+    @property
+    def upgrade_pace(self) -> Pace:
+        """The pace of upgrades. Up to 0.4.0, a pause or a timeout meant one store at a time, so it still does."""
+        pause, timeout = self.upgrade_pause_seconds, self.upgrade_timeout_seconds
+        return Pace(
+            soak=timedelta(seconds=PAUSE_SECONDS if pause is None else pause),
+            timeout=timedelta(seconds=TIMEOUT_SECONDS if timeout is None else timeout),
+            max_wave_size=self.upgrade_max_wave_size or (MAX_WAVE_SIZE if pause is None and timeout is None else 1),
+        )
 
 
 SETTINGS: Final = list_settings(Config, prefix=PREFIX)

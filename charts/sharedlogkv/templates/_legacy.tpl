@@ -24,7 +24,7 @@ of these values includes this template first.
 {{- define "sharedlogkv.addedValues" -}}
 clusterName: ""
 topicPrefixes: ["{namespace}."]
-upgrade: {pauseSeconds: 30, timeoutSeconds: 900}
+upgrade: {pauseSeconds: "", timeoutSeconds: "", maxWaveSize: ""}
 networkPolicy:
   enabled: true
   monitoring:

@@ -73,6 +73,8 @@ spec:
               value: {{ .Values.upgrade.pauseSeconds | quote }}
             - name: SLKV_OPERATOR_UPGRADE_TIMEOUT_SECONDS
               value: {{ .Values.upgrade.timeoutSeconds | quote }}
+            - name: SLKV_OPERATOR_UPGRADE_MAX_WAVE_SIZE
+              value: {{ .Values.upgrade.maxWaveSize | default "" | quote }}
             - name: SLKV_OPERATOR_LEASE
               value: {{ printf "%s/%s" .Release.Namespace (include "sharedlogkv.fullname" .) | quote }}
             {{- with .Values.extraEnv }}

@@ -126,6 +126,8 @@ class Reconciler:
             return await self._run(namespace, name, fresh=False)
         except ResourceGone:
             return Result(None)
+        finally:
+            self._upgrades.end_pass(namespace, name)
 
     async def report_bug(self, namespace: str, name: str, error: Exception) -> None:
         """Show in the status that a pass raised an unexpected exception.
@@ -239,6 +241,7 @@ class Reconciler:
         outcome = await self._upgrades.add_halt(resource, outcome)
         backups = outcome.backups or parse_backup_status(resource.status)
         conditions = await self._reporter.conclude(resource, outcome)
+        outcome = await self._upgrades.conclude(resource, outcome, conditions)
         await end_jobs(self._kube, resource.identity, blocking_jobs)
         for annotation in outcome.finished_annotations:
             await self._kube.remove_annotation(resource.identity, annotation, value=resource.annotations[annotation])

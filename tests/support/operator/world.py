@@ -50,6 +50,7 @@ class World:
         self.replicas = FakeReplicas()
         self.scaling_registry = ScalingRegistry()
         self.now = START
+        self.enqueued: list[str] = []  # the stores that a pass has woken
         self.config = Config("image:1")
         self.reconciler = self.build_reconciler()
 
@@ -63,6 +64,7 @@ class World:
             scaling_registry=self.scaling_registry,
             instance="operator-1",
             now=lambda: self.now,
+            enqueue=self.enqueued.append,
         )
 
     def restart_operator(self, **settings: Any) -> None:

@@ -33,6 +33,7 @@ VARIANTS: dict[str, tuple[Any, dict[str, Any]]] = {
     "networkPolicy.monitoring": ([], {}),
     "upgrade.pauseSeconds": (0, {}),
     "upgrade.timeoutSeconds": (60, {}),
+    "upgrade.maxWaveSize": (10, {}),
     "rbac.create": (False, {}),
     "rbac.aggregateRoles": (False, {}),
     "rbac.outliveNamespaces": (True, {"watchNamespaces": ["default"]}),

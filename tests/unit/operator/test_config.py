@@ -29,6 +29,7 @@ def test_every_variable_is_read() -> None:
         "SLKV_OPERATOR_POD_MONITOR": '{"interval": "5s"}',
         "SLKV_OPERATOR_UPGRADE_PAUSE_SECONDS": "0",
         "SLKV_OPERATOR_UPGRADE_TIMEOUT_SECONDS": "7",
+        "SLKV_OPERATOR_UPGRADE_MAX_WAVE_SIZE": "9",
         "SLKV_OPERATOR_TOPIC_PREFIXES": "[]",
         "SLKV_OPERATOR_EXTRA_TOPIC_PREFIXES": '{"a": ["b."]}',
     }
@@ -48,6 +49,7 @@ def test_every_variable_is_read() -> None:
         pod_monitor=PodMonitorSettings("5s"),
         upgrade_pause_seconds=0,
         upgrade_timeout_seconds=7,
+        upgrade_max_wave_size=9,
         topic_prefixes=(),
         extra_topic_prefixes={"a": ("b.",)},
     )

@@ -60,7 +60,7 @@ class Turn(Enum):
 
     NOT_NEEDED = auto()  # the store has the operator's image and template
     WAIT = auto()  # the store keeps its image
-    TRIAL = auto()  # the store is upgraded, and the other stores wait for the result
+    TRIAL = auto()  # the store is upgraded, and has a place in the wave until the result
     OUT_OF_TURN = auto()  # the store is upgraded, and no other store waits for it
 
 

@@ -10,7 +10,7 @@ from sharedlogkv.api.reasons import Mark, select
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.children.upgrade import read_image, read_label, read_previous_image
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
-from sharedlogkv_operator.core.model.conditions import Condition, ConditionStatus, parse_conditions
+from sharedlogkv_operator.core.model.conditions import Condition, ConditionStatus
 from sharedlogkv_operator.core.model.pods import PodView, view_deployment
 from sharedlogkv_operator.core.model.resource import PartialResource
 from sharedlogkv_operator.core.upgrade.trial import Circumstances, Pace, Trial, TrialState, is_rolled_out, judge_trial
@@ -67,10 +67,16 @@ class StoreView:
 
 
 def view_store(
-    resource: PartialResource, deployment: JsonObject, pods: Sequence[PodView], *, pace: Pace, now: datetime
+    resource: PartialResource,
+    conditions: Mapping[str, Condition],
+    deployment: JsonObject,
+    pods: Sequence[PodView],
+    *,
+    pace: Pace,
+    now: datetime,
 ) -> StoreView:
-    """Return the view of a store that has a Deployment."""
-    conditions, spec = parse_conditions(resource.raw), get_object(resource.raw, "spec")
+    """Return the view of a store that has a Deployment. `conditions` may be newer than those of `resource`."""
+    spec = get_object(resource.raw, "spec")
     label = (read_label(resource.raw, constants.CANARY_LABEL) or "").lower()
     canary = next((each for each in Canary if each.value == label), None)
     circumstances = _find_circumstances(

@@ -25,14 +25,15 @@ from sharedlogkv_operator.core.model.pods import DeploymentView, PodView, view_d
 
 @dataclass(frozen=True, slots=True)
 class Pace:
-    """The settings `upgrade.pauseSeconds` and `upgrade.timeoutSeconds`. With a timeout of 0, no trial fails."""
+    """The chart's `upgrade` values. With a timeout of 0, no trial fails."""
 
     soak: timedelta
     timeout: timedelta
+    max_wave_size: int
 
 
 class TrialState(Enum):
-    """The module's table has the meanings. The other stores wait while a trial is `RUNNING` or `FAILED`."""
+    """The module's table has the meanings. A trial has a place in the wave while it is `RUNNING` or `FAILED`."""
 
     NONE = auto()
     RUNNING = auto()
@@ -50,7 +51,7 @@ class Trial:
 
     @property
     def is_blocking(self) -> bool:
-        """True if the other stores must wait."""
+        """True if the trial has a place in the wave."""
         return self.state in (TrialState.RUNNING, TrialState.FAILED)
 
 

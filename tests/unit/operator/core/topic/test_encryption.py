@@ -12,8 +12,8 @@ from sharedlogkv_operator.core.errors import KubeUnavailable
 from sharedlogkv_operator.core.model.conditions import TRUE, parse_conditions
 from sharedlogkv_operator.core.model.pods import read_encryption
 from tests.support.operator.jobs import find_child
+from tests.support.operator.upgraded_fleet import UpgradedFleet
 from tests.support.operator.world import World, failing, set_interference, settled
-from tests.unit.operator.upgraded_fleet import UpgradedFleet
 
 pytestmark = pytest.mark.asyncio
 

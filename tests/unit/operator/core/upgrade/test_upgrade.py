@@ -1,4 +1,4 @@
-"""After an operator upgrade, the stores roll out one after the other."""
+"""After an operator upgrade, the stores take turns."""
 
 import asyncio
 
@@ -57,6 +57,7 @@ async def reconcile(world: World) -> list[str]:
 
 @pytest.mark.parametrize("restarts", [False, True])
 async def test_the_next_store_waits_for_the_rollout_and_the_pause(world: World, restarts: bool) -> None:
+    world.restart_operator(upgrade_pause_seconds=PAUSE_SECONDS)
     for count, name in enumerate(NAMES, 1):
         assert len(await reconcile(world)) == count
         world.wait(100)
@@ -84,6 +85,21 @@ async def test_concurrent_passes_start_only_one_rollout(world: World, monkeypatc
     monkeypatch.setattr(world.kube, "dry_run_child", dry_run_slowly)
     await asyncio.gather(*(world.reconciler.reconcile("demo", name) for name in NAMES))
     assert len(list_upgraded(world)) == 1
+
+
+async def test_a_turn_whose_write_has_lost_its_response_holds_its_place(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    apply_child = world.kube.apply_child
+
+    async def apply_and_time_out(manifest: Manifest) -> Manifest:
+        await apply_child(manifest)
+        raise TimeoutError
+
+    with monkeypatch.context() as patch, pytest.raises(TimeoutError):  # noqa: PT012 -- only the pass raises
+        patch.setattr(world.kube, "apply_child", apply_and_time_out)
+        await world.reconcile()
+    assert await reconcile(world) == ["store"]
 
 
 async def test_a_waiting_store_stays_ready_and_makes_no_request(world: World) -> None:

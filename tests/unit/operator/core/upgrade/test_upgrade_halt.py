@@ -14,8 +14,8 @@ from sharedlogkv_operator.core.children import manifests
 from sharedlogkv_operator.core.errors import KubeRefused
 from tests.support.operator.fakes import never
 from tests.support.operator.objects import build_autoscaling
+from tests.support.operator.upgraded_fleet import FRAGILE, UpgradedFleet
 from tests.support.operator.world import failing, set_interference
-from tests.unit.operator.upgraded_fleet import FRAGILE, UpgradedFleet
 
 pytestmark = pytest.mark.asyncio
 
@@ -128,7 +128,7 @@ async def test_a_second_faulty_image_goes_to_the_same_store():
 async def test_a_later_failure_halts_too_until_that_store_is_ignored():
     fleet = await UpgradedFleet.start()
     fleet.fates["b"] = "crash"
-    assert (await fleet.upgrade("2", rounds=5), fleet.halted()) == ("ab", "bc")
+    assert (await fleet.upgrade("2", rounds=5, upgrade_max_wave_size=1), fleet.halted()) == ("ab", "bc")
     fleet.label("b", "ignore")
     assert (await fleet.run(), fleet.halted()) == ("abc", "")
 
@@ -179,7 +179,7 @@ async def test_a_store_that_cannot_start_any_pod_delays_the_others_only_until_th
 
 async def test_a_store_that_breaks_after_its_trial_blocks_nobody():
     fleet = await UpgradedFleet.start()
-    assert await fleet.upgrade("2", rounds=2) == "ab"
+    assert await fleet.upgrade("2", rounds=2, upgrade_max_wave_size=1) == "ab"
     fleet.lose_pods("a", "crash")
     assert (await fleet.run(), fleet.halted()) == ("abc", "")
 

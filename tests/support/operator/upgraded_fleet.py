@@ -95,8 +95,8 @@ class UpgradedFleet(World):
             self.wait(seconds)
         return self.reached()
 
-    def roll(self, name):
-        """Bring the store's rollout to its end."""
+    def roll(self, name, *, fate=None):
+        """Bring the store's rollout to its end, by default with the fate in `fates`."""
         if (deployment := self.kube.children.get(("Deployment", "demo", name))) is None:
             return
         spec, image = deployment["spec"], read_image(deployment)
@@ -104,7 +104,7 @@ class UpgradedFleet(World):
         if self._created.get(name, [None])[0] != digest:
             self._created[name] = digest, self.now.isoformat()
         since = self._created[name][1]
-        fate = self.fates.get(name) or self.fates.get(image) or image.partition(":")[2]
+        fate = fate or self.fates.get(name) or self.fates.get(image) or image.partition(":")[2]
         if count == 0 or (spec["strategy"]["rollingUpdate"]["maxUnavailable"] and self._serving.get(name) != digest):
             self._serving.pop(name, None)
         if count and fate not in POD_STATES | REFUSALS:
