@@ -42,9 +42,10 @@ class RescueRequest(msgspec.Struct, frozen=True, rename="camel", omit_defaults=T
 
     @classmethod
     def parse(cls, annotations: Mapping[str, str]) -> Self | None:
-        """Return the request in a store's annotations, or None if it is missing or invalid."""
+        """Return the request in a store's annotations, or None if it is missing or invalid. Null is empty."""
         try:
-            return msgspec.convert(json.loads(annotations[RESCUE_ANNOTATION]), cls)
+            members = msgspec.convert(json.loads(annotations[RESCUE_ANNOTATION]), dict[str, Any])
+            return msgspec.convert({name: value for name, value in members.items() if value is not None}, cls)
         except (KeyError, ValueError, msgspec.ValidationError, RecursionError):
             return None
 
