@@ -3,17 +3,18 @@
 - Stores, children and pods come from an index, while its watch works.
 - After a write, the object is read from the API server until the index has caught up.
 - Secrets are read when they are needed, and remembered until their watch reports a change.
+- An index by topic names the stores that may use a topic. `reconcile.topic_conflicts` explains why it is enough.
 """
 
-from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
 from sharedlogkv.api import names
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.json_fields import JsonObject
+from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 
 LISTED_KINDS: Final = ("Pod", "Job")
 """A store has several objects of these kinds. They are indexed by the name of their store, so only lists are cached."""
@@ -51,7 +52,7 @@ class Entry(NamedTuple):
 
     Attributes:
         version: the resourceVersion. Versions of one kind are increasing integers (KEP-5504).
-        json: the object. JSON takes less memory than dicts, and gives each reader its own copy.
+        json: the object without its version. JSON takes less memory than dicts, and gives each reader its own copy.
     """
 
     version: int
@@ -59,7 +60,9 @@ class Entry(NamedTuple):
 
     def decode(self) -> JsonObject:
         """Return the object."""
-        return msgspec.json.decode(self.json, type=dict[str, object])
+        body = msgspec.json.decode(self.json, type=dict[str, Any])
+        body["metadata"]["resourceVersion"] = str(self.version)
+        return body
 
 
 class Index:
@@ -87,13 +90,17 @@ class Index:
         """Return the entries that have this name."""
         return self.entries.get((namespace, name), {}).values()
 
-    def put(self, name: str, body: JsonObject) -> None:
-        """Add or replace an object."""
+    def put(self, name: str, body: JsonObject) -> bool:
+        """Add or replace an object. Return True if more than its version has changed."""
         metadata = parse_metadata(body)
+        key = (metadata.namespace, name)
+        former = self.entries.get(key, {}).get(metadata.uid)
         self.remove(metadata.uid)
-        key = self._keys_by_uid[metadata.uid] = (metadata.namespace, name)
-        entry = Entry(int(metadata.resource_version), msgspec.json.encode(body))
-        self.entries.setdefault(key, {})[metadata.uid] = entry
+        self._keys_by_uid[metadata.uid] = key
+        unversioned = {**body, "metadata": {**get_object(body, "metadata"), "resourceVersion": ""}}
+        json = msgspec.json.encode(unversioned, order="deterministic")
+        self.entries.setdefault(key, {})[metadata.uid] = Entry(int(metadata.resource_version), json)
+        return former is None or former.json != json
 
     def remove(self, uid: str) -> None:
         """Remove an object, if it is present."""
@@ -121,6 +128,7 @@ class Cache:
         self._indices: dict[tuple[str, str | None], Index] = {}
         self._min_versions: dict[ObjectKey, int | _UnknownVersion] = {}
         self._secrets: dict[ObjectKey, bytes | _UnknownVersion] = {}  # JSON, with null for a missing Secret
+        self._topic_users: dict[str, tuple[ObjectKey, ...]] = {}
 
     def add_index(self, kind: str, namespace: str | None) -> Index:
         """Return a new index for a watch to fill. The namespace None stands for the whole cluster."""
@@ -144,25 +152,41 @@ class Cache:
                 return entry.decode()
         return await self._fetch(key, fetch, index)
 
-    async def list_stores(self, namespace: str | None, fetch: Fetch) -> Sequence[JsonObject] | None:
-        """Return the stores of a served namespace, each as `get` returns it. Return None without a synced index."""
-        index = self._indices.get((constants.KIND, namespace))
+    def add_topic_user(self, namespace: str, name: str, topics: Iterable[str]) -> None:
+        """Note that a store or its pod has these names or ids of topics.
+
+        Nothing is ever removed, because the watch of the pods may not show the pods of a deleted store yet.
+        """
+        store = ObjectKey(constants.KIND, namespace, name)
+        for topic in topics:
+            if store not in (users := self._topic_users.get(topic, ())):
+                self._topic_users[topic] = (*users, store)
+
+    def find_stores(self, kind: str, namespace: str | None, topics: Collection[str]) -> list[ObjectKey] | None:
+        """Return the stores of a served namespace that have had one of the topics; without topics, all its stores.
+
+        Some of them may be gone. Return None unless the index of `kind`, stores or pods, is synced.
+        """
+        index = self._indices.get((kind, namespace))
         if index is None or not index.is_synced:
             return None
-        keys = {ObjectKey(constants.KIND, *key) for key in index.entries}
-        keys |= {key for key in self._min_versions if key.kind == constants.KIND and namespace in (None, key.namespace)}
-        return [store for key in sorted(keys) if (store := await self.get(key, fetch)) is not None]
+        if topics:
+            keys = {key for topic in topics for key in self._topic_users.get(topic, ())}
+        else:
+            keys = {ObjectKey(constants.KIND, *key) for key in index.entries}
+            keys |= {key for key in self._min_versions if key.kind == constants.KIND}
+        return sorted(key for key in keys if namespace in (None, key.namespace))
 
-    def list_labelled(self, kind: str, namespace: str | None, selector: str) -> Sequence[JsonObject] | None:
+    def list_labelled(self, kind: str, namespace: str, selector: str) -> Sequence[JsonObject] | None:
         """Return the pods or Jobs that match `selector` (`a=b,c=d`). Return None without a synced index."""
         index = self._find_index(kind, namespace)
         if index is None or not index.is_synced:
             return None
         labels = dict(term.split("=") for term in selector.split(","))
-        if namespace is not None and names.STORE_LABEL in labels:
+        if names.STORE_LABEL in labels:
             keys = [(namespace, labels[names.STORE_LABEL])]
         else:
-            keys = [key for key in index.entries if namespace in (None, key[0])]
+            keys = [key for key in index.entries if namespace == key[0]]
         objects = (entry.decode() for key in keys for entry in index.find(*key))
         return [each for each in objects if labels.items() <= parse_metadata(each).labels.items()]
 

@@ -3,7 +3,7 @@
 import contextlib
 import json
 import re
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from http import HTTPStatus
 from typing import Final, Protocol
 
@@ -16,10 +16,11 @@ from sharedlogkv_operator.clients.cache import Cache, ObjectKey, parse_metadata
 from sharedlogkv_operator.clients.kube_connection import create_api_client
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.access.access_file import Issuer
-from sharedlogkv_operator.core.children.manifests import Manifest
+from sharedlogkv_operator.core.children.manifests import REPLICAS_SELECTOR, Manifest
 from sharedlogkv_operator.core.errors import ConfigError, KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
 from sharedlogkv_operator.core.model.resource import Identity
+from sharedlogkv_operator.core.topic.topic_conflicts import read_bound_topics, read_pod_topics, read_store_topics
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.metrics import Metrics
 
@@ -116,9 +117,12 @@ class KubeClient(Protocol):
         """Return the store, or None if it does not exist."""
         ...
 
-    async def list_resources(self, *, require_all: bool = False, fresh: bool = False) -> Sequence[JsonObject]:
-        """Return the stores of all served namespaces.
+    async def list_resources(
+        self, *, topics: Collection[str] = (), require_all: bool = False, fresh: bool = False
+    ) -> Sequence[JsonObject]:
+        """Return the stores of all served namespaces. `topics` selects them by the name or the id of their topic.
 
+        With `topics` and `fresh`, each store is fresh, but the list may lack a recent change of topic by others.
         A namespace that refuses access is skipped. The call fails if all refuse, or with `require_all` if any refuses.
         """
         ...
@@ -161,10 +165,14 @@ class KubeClient(Protocol):
         """
         ...
 
-    async def list_pods(self, namespace: str | None, selector: str, *, fresh: bool = False) -> Sequence[JsonObject]:
-        """Return the pods of stores that match `selector`, which has the form `a=b,c=d`.
+    async def list_pods(self, namespace: str, selector: str, *, fresh: bool = False) -> Sequence[JsonObject]:
+        """Return the pods of stores that match `selector`, which has the form `a=b,c=d`."""
+        ...
 
-        None stands for all served namespaces. The call fails if any of them refuses access.
+    async def list_topic_pods(self, topic_id: str) -> Sequence[JsonObject]:
+        """Return the replicas' pods that have this topic. They are read fresh, for each store that has had the topic.
+
+        The call fails if a served namespace refuses access.
         """
         ...
 
@@ -315,13 +323,14 @@ class ApiServer(KubeClient):
         return await self._cache.get(ObjectKey(constants.KIND, namespace, name), self._get, fresh=fresh)
 
     @override
-    async def list_resources(self, *, require_all: bool = False, fresh: bool = False) -> Sequence[JsonObject]:
+    async def list_resources(
+        self, *, topics: Collection[str] = (), require_all: bool = False, fresh: bool = False
+    ) -> Sequence[JsonObject]:
         stores: list[JsonObject] = []
         refusals: list[KubeRefused] = []
         for namespace in self._namespaces:
             try:
-                cached = None if fresh else await self._cache.list_stores(namespace, self._get)
-                stores += await self._list(constants.KIND, namespace, "") if cached is None else cached
+                stores += await self._list_stores(namespace, topics, fresh=fresh)
             except KubeRefused as error:
                 log.warning("a namespace is skipped", error=str(error))
                 refusals.append(error)
@@ -373,11 +382,25 @@ class ApiServer(KubeClient):
             await self._patch(ObjectKey(kind, namespace, name), MERGE_PATCH, patch)
 
     @override
-    async def list_pods(self, namespace: str | None, selector: str, *, fresh: bool = False) -> Sequence[JsonObject]:
+    async def list_pods(self, namespace: str, selector: str, *, fresh: bool = False) -> Sequence[JsonObject]:
+        cached = None if fresh else self._cache.list_labelled("Pod", namespace, selector)
+        return await self._list("Pod", namespace, selector) if cached is None else cached
+
+    @override
+    async def list_topic_pods(self, topic_id: str) -> Sequence[JsonObject]:
+        def is_wanted(pod: JsonObject) -> bool:
+            return topic_id in read_pod_topics(pod)
+
         pods: list[JsonObject] = []
-        for each in self._namespaces if namespace is None else [namespace]:
-            cached = None if fresh else self._cache.list_labelled("Pod", each, selector)
-            pods += await self._list("Pod", each, selector) if cached is None else cached
+        for namespace in self._namespaces:
+            stores = self._cache.find_stores("Pod", namespace, [topic_id])
+            if stores is None:
+                pods += await self._session.list(
+                    build_path("Pod", namespace), is_wanted, labelSelector=REPLICAS_SELECTOR
+                )
+            for store in stores or ():
+                selector = f"{REPLICAS_SELECTOR},{names.STORE_LABEL}={store.name}"
+                pods += filter(is_wanted, await self._list("Pod", store.namespace, selector))
         return pods
 
     @override
@@ -432,6 +455,8 @@ class ApiServer(KubeClient):
     async def write_status(
         self, identity: Identity, status: Mapping[str, object], *, if_unchanged: bool = False
     ) -> JsonObject | None:
+        # First, because the write may happen although its response is late or lost.
+        self._cache.add_topic_user(identity.namespace, identity.name, read_bound_topics(status))
         # The test fails if the store was deleted and created again.
         operations = [
             {"op": "test", "path": "/metadata/uid", "value": identity.uid},
@@ -513,6 +538,18 @@ class ApiServer(KubeClient):
     async def _list(self, kind: str, namespace: str | None, selector: str) -> Sequence[JsonObject]:
         return await self._session.list(build_path(kind, namespace), labelSelector=selector)
 
+    async def _list_stores(
+        self, namespace: str | None, topics: Collection[str], *, fresh: bool
+    ) -> Sequence[JsonObject]:
+        def is_wanted(store: JsonObject) -> bool:
+            return not topics or not read_store_topics(store).isdisjoint(topics)
+
+        keys = None if fresh and not topics else self._cache.find_stores(constants.KIND, namespace, topics)
+        if keys is None:
+            return await self._session.list(build_path(constants.KIND, namespace), is_wanted)
+        stores = [await self._cache.get(key, self._get, fresh=fresh) for key in keys]
+        return [store for store in stores if store is not None and is_wanted(store)]
+
     async def _create(self, manifest: JsonObject) -> JsonObject:
         key, query = _parse_key(manifest), {"fieldManager": constants.FIELD_MANAGER}
         with self._cache.writing(key):
@@ -571,8 +608,10 @@ class _Session:
     async def close(self) -> None:
         await self._client.close()  # type: ignore[no-untyped-call]  # untyped library
 
-    async def list(self, path: str, **query: str) -> Sequence[JsonObject]:
-        """Return the items of all pages."""
+    async def list(
+        self, path: str, is_wanted: Callable[[JsonObject], bool] | None = None, /, **query: str
+    ) -> Sequence[JsonObject]:
+        """Return the items of all pages. Unwanted items are dropped page by page, so they take no memory."""
         found: list[JsonObject] = []
         query["limit"] = str(PAGE_LIMIT)
         while True:
@@ -580,7 +619,7 @@ class _Session:
             items, metadata = page["items"], page["metadata"]
             assert isinstance(items, list)
             assert isinstance(metadata, Mapping)
-            found += items
+            found += filter(is_wanted, items)
             if not metadata.get("continue"):
                 return found
             query["continue"] = str(metadata["continue"])

@@ -26,12 +26,16 @@ from sharedlogkv_operator.clients.kube import CHILD_KINDS, KINDS, PAGE_LIMIT, bu
 from sharedlogkv_operator.clients.kube_connection import create_watch_session
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.errors import OperatorError, SpecInvalid
-from sharedlogkv_operator.core.json_fields import JsonObject
+from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
 from sharedlogkv_operator.core.model import saved_spec
+from sharedlogkv_operator.core.model.pods import DELETION_COST, SECRETS_VERSION
 from sharedlogkv_operator.core.model.resource import parse_resource
+from sharedlogkv_operator.core.topic.topic_conflicts import read_pod_topics, read_store_topics
 from sharedlogkv_operator.metrics import Metrics
 
 WATCHED_KINDS: Final = (constants.KIND, "Pod", *CHILD_KINDS)
+READ_POD_ANNOTATIONS: Final = (DELETION_COST, SECRETS_VERSION)
+READ_POD_CONDITIONS: Final = ("PodScheduled", "Ready")
 
 RECONNECT_SECONDS: Final = 1800
 SILENCE_SECONDS: Final = 70
@@ -53,8 +57,12 @@ class ChangeFilter:
     def __init__(self) -> None:
         self._seen: dict[str, object] = {}
 
+    def list_stores(self, namespace: str | None) -> list[str]:
+        """Return the known stores of a namespace. None stands for all namespaces."""
+        return [key for key in self._seen if namespace in (None, key.partition("/")[0])]
+
     def is_new(self, key: str, event_type: str | None, metadata: Mapping[str, object]) -> bool:
-        """Return True if the store was created or deleted, or its spec, finalizers or our annotations have changed."""
+        """Return True if the store was created or deleted, or its spec, finalizers, or our metadata have changed."""
         if event_type == "DELETED":
             self._seen.pop(key, None)
             return True
@@ -64,6 +72,7 @@ class ChangeFilter:
         ours = {name: value for name, value in items if name.startswith(f"{GROUP}/")}
         ours.pop(saved_spec.ANNOTATION, None)  # A pass has written it.
         state["annotations"] = ours
+        state["canary"] = get_object(metadata, "labels").get(constants.CANARY_LABEL)
         previous, self._seen[key] = self._seen.get(key), state
         return state != previous
 
@@ -104,9 +113,10 @@ class Watcher:
         self._kinds = (*WATCHED_KINDS, "PodMonitor") if has_pod_monitors else WATCHED_KINDS
         self._cache = cache
         self._secrets_by_store: dict[str, set[ObjectKey]] = {}
+        self._stores_by_secret: dict[ObjectKey, set[str]] = {}
         scopes: Sequence[str | None] = namespaces or [None]
         self._indices = {
-            build_path(kind, scope): cache.add_index(kind, scope) for kind in self._kinds for scope in scopes
+            build_path(kind, scope): (scope, cache.add_index(kind, scope)) for kind in self._kinds for scope in scopes
         }
         self._enqueue = enqueue
         self._load_configuration = load_configuration
@@ -150,24 +160,26 @@ class Watcher:
 
     async def _handle_event(self, *, event: kopf.RawEvent, param: object = None, **_: object) -> None:
         """Update the index, and request a pass of the object's store."""
-        kind, body = str(param), dict(event["object"])
-        metadata, raw_metadata = parse_metadata(body), event["object"]["metadata"]
-        store_name = metadata.name if kind == constants.KIND else metadata.labels.get(STORE_LABEL, "")
-        index = self._indices[build_path(kind, metadata.namespace if self._namespaces else None)]
+        kind, body, is_deleted = str(param), dict(event["object"]), event["type"] == "DELETED"
+        metadata = parse_metadata(body)
         if kind == "Secret":
             self._handle_secret(ObjectKey(kind, metadata.namespace, metadata.name))
             return
-        if event["type"] == "DELETED":
-            index.remove(metadata.uid)
-        elif kind in LISTED_KINDS:
-            body["metadata"] = {name: value for name, value in raw_metadata.items() if name != "managedFields"}
-            index.put(store_name, body)
-        else:
-            index.put(metadata.name, body)
+        store_name = metadata.name if kind == constants.KIND else metadata.labels.get(STORE_LABEL, "")
         key = f"{metadata.namespace}/{store_name}"
-        if store_name and (kind != constants.KIND or self._changes.is_new(key, event["type"], raw_metadata)):
-            if kind == constants.KIND:
-                self._track_secrets(key, set() if event["type"] == "DELETED" else _find_secrets(body))
+        _, index = self._indices[build_path(kind, metadata.namespace if self._namespaces else None)]
+        if is_deleted:
+            index.remove(metadata.uid)
+        elif not index.put(store_name if kind in LISTED_KINDS else metadata.name, _drop_unread_fields(kind, body)):
+            return
+        if kind == "Pod":
+            self._cache.add_topic_user(metadata.namespace, store_name, read_pod_topics(body))
+        elif kind == constants.KIND:
+            self._cache.add_topic_user(metadata.namespace, store_name, read_store_topics(body))
+            if not self._changes.is_new(key, event["type"], get_object(body, "metadata")):
+                return
+            self._track_secrets(key, set() if is_deleted else _find_secrets(body))
+        if store_name:
             self._enqueue(key)
         if kind == "Job" and (source := metadata.labels.get(constants.SOURCE_LABEL)):
             self._enqueue(f"{metadata.namespace}/{source}")  # Its NetworkPolicy must admit the Job.
@@ -175,14 +187,18 @@ class Watcher:
     def _handle_secret(self, secret: ObjectKey) -> None:
         """Forget a changed Secret, and request a pass of each store that uses it."""
         self._cache.invalidate(secret)
-        for store, secrets in self._secrets_by_store.items():
-            if secret in secrets:
-                self._enqueue(store)
+        for store in self._stores_by_secret.get(secret, ()):
+            self._enqueue(store)
 
     def _track_secrets(self, store: str, secrets: set[ObjectKey]) -> None:
-        """Note the Secrets that the store uses, and drop its earlier Secrets from memory."""
+        """Note the Secrets that the store uses, and drop the Secrets that no store uses any more from memory."""
         for unused in self._secrets_by_store.pop(store, set()) - secrets:
-            self._cache.invalidate(unused)
+            self._stores_by_secret[unused].remove(store)
+            if not self._stores_by_secret[unused]:
+                del self._stores_by_secret[unused]
+                self._cache.invalidate(unused)
+        for secret in secrets:
+            self._stores_by_secret.setdefault(secret, set()).add(store)
         if secrets:
             self._secrets_by_store[store] = secrets
 
@@ -195,9 +211,10 @@ class Watcher:
         self, request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType
     ) -> aiohttp.ClientResponse:
         """Derive the state of the indices from kopf's requests. kopf has no hook for lists or for broken watches."""
-        index = next((index for path, index in self._indices.items() if request.url.path.endswith(path)), None)
-        if index is None:
+        path = next((each for each in self._indices if request.url.path.endswith(each)), None)
+        if path is None:
             return await send(request)
+        namespace, index = self._indices[path]
         index.is_watching = False
         response = await send(request)
         if response.ok and "watch" in request.url.query:
@@ -208,6 +225,8 @@ class Watcher:
                 index.clear()  # No event reports the objects that were deleted while the watch was down.
                 if _is_for_secrets(request):
                     self._cache.invalidate_secrets()
+                for store in self._changes.list_stores(namespace):
+                    self._enqueue(store)
             index.unindexed_uids.update(item.metadata.uid for item in page.items)
         return response
 
@@ -253,6 +272,27 @@ async def _omit_secret_data(request: aiohttp.ClientRequest, send: aiohttp.Client
     elif _is_for_secrets(request):
         request.url = request.url.update_query(fieldSelector="metadata.name=-")  # No object can have this name.
     return await send(request)
+
+
+def _drop_unread_fields(kind: str, body: JsonObject) -> JsonObject:
+    """Return the object without the fields that other programs change often, and that no pass reads."""
+    metadata, status = dict(get_object(body, "metadata")), dict(get_object(body, "status"))
+    if kind in LISTED_KINDS:
+        metadata.pop("managedFields", None)
+    if kind == "Pod":
+        annotations = get_object(metadata, "annotations")
+        metadata["annotations"] = {name: annotations[name] for name in READ_POD_ANNOTATIONS if name in annotations}
+        status["conditions"] = [
+            each for each in get_objects(status, "conditions") if each["type"] in READ_POD_CONDITIONS
+        ]
+    elif kind == "PodDisruptionBudget":  # Its status follows each change of a pod.
+        metadata["managedFields"] = [
+            each for each in get_objects(metadata, "managedFields") if "subresource" not in each
+        ]
+        status = {}
+    else:
+        return {**body, "metadata": metadata}
+    return {**body, "metadata": metadata, "status": status}
 
 
 def _find_secrets(store: JsonObject) -> set[ObjectKey]:

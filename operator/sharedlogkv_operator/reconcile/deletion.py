@@ -130,7 +130,9 @@ class Deletion:
 
     async def _check_other_users(self, resource: Resource, binding: TopicBinding) -> str | None:
         """Return a reason to keep the topic if it is shared or adopted; otherwise None."""
-        others = parse_valid_resources(await self._kube.list_resources(require_all=True, fresh=True))
+        others = parse_valid_resources(
+            await self._kube.list_resources(topics=[binding.id], require_all=True, fresh=True)
+        )
         if (sharer := find_sharer(resource, others)) is not None:
             return f"{constants.KIND} {sharer.identity.key} uses it too"
         return None if binding.is_created else "it was adopted, so other programs may use it"

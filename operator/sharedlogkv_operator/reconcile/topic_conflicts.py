@@ -1,8 +1,16 @@
 """Keeps two resources of this cluster from being bound to one topic. `core/topic/topic_conflicts.py` has the rules.
 
-Before adopting a topic or reporting a conflict, the operator lists all resources from the API server. Before creating a
-topic the cache is enough, because Kafka lets only one creation succeed. So a thousand new stores do not cost a thousand
-lists.
+The cache's index by topic names the stores that matter. Before adopting or deleting a topic, or reporting a conflict,
+these stores and their pods are read from the API server. Before creating a topic the cache is enough, because Kafka
+lets only one creation succeed. The index is enough even if a watch lags or has died silently:
+
+- Only the holder of the Lease binds stores, and a pod gets a topic only from its store's binding.
+- The watches begin after the Lease is acquired, with a consistent list. It has the bindings and pods of former holders.
+- This process adds each binding to the index before it writes it, and the index forgets nothing.
+- While a namespace is not listed yet or its watch is down, the namespace is listed from the API server.
+
+Only a status or a pod that a backup tool restores arrives as late as its watch event. A list can't exclude that either,
+because the tool may write a moment later. The owner in the log then keeps the second store from writing or deleting.
 
 Resources and pods count only if their namespace may use the topic. Otherwise any tenant could block a topic.
 """
@@ -11,7 +19,6 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 
 from sharedlogkv_operator.clients.kube import KubeClient
-from sharedlogkv_operator.core.children.manifests import REPLICAS_SELECTOR
 from sharedlogkv_operator.core.errors import KafkaBusy, TopicClaimed
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.model.resource import Resource, WriteMode
@@ -59,12 +66,13 @@ class TopicConflicts:
         if resource.spec.write_mode is WriteMode.READ_ONLY:
             return
         name = resource.spec.topic.name
+        topics = [name] if topic_id is None else [name, topic_id]
         if not is_adopting:
-            cached = self._parse_allowed(await self._kube.list_resources())
+            cached = self._parse_allowed(await self._kube.list_resources(topics=topics))
             if find_rival(resource, cached, topic_id=topic_id) is None:
                 return
         # A namespace that can't be listed may hide a rival, so it blocks an adoption.
-        listed = await self._kube.list_resources(require_all=is_adopting, fresh=True)
+        listed = await self._kube.list_resources(topics=topics, require_all=is_adopting, fresh=True)
         others = self._parse_allowed(listed)
         if (rival := find_rival(resource, others, topic_id=topic_id)) is not None:
             raise TopicClaimed(
@@ -73,7 +81,7 @@ class TopicConflicts:
             )
         if topic_id is None:
             return
-        pods = self._keep_allowed(await self._kube.list_pods(None, REPLICAS_SELECTOR, fresh=True), name)
+        pods = self._keep_allowed(await self._kube.list_topic_pods(topic_id), name)
         if (writer := find_writer(resource, pods, topic_id=topic_id)) is not None:
             raise TopicClaimed(
                 f"topic {name} may still be written by pod {writer.pod} of SharedLogKV {writer.owner}. The operator "

@@ -18,6 +18,7 @@ from sharedlogkv_operator.clients.replicas import ReplicaStatus
 from sharedlogkv_operator.core.access.access_file import Issuer
 from sharedlogkv_operator.core.access.store_secrets import ReplicaLogin
 from sharedlogkv_operator.core.autoscaler.balancer import Move
+from sharedlogkv_operator.core.children.manifests import REPLICAS_SELECTOR
 from sharedlogkv_operator.core.errors import (
     KafkaRefused,
     KafkaSettingsRefused,
@@ -30,6 +31,7 @@ from sharedlogkv_operator.core.json_fields import get_objects
 from sharedlogkv_operator.core.model.kafka_login import NO_LOGIN, StoreLogin
 from sharedlogkv_operator.core.model.resource import Identity
 from sharedlogkv_operator.core.topic.topic import CreateTopic, ObservedTopic
+from sharedlogkv_operator.core.topic.topic_conflicts import read_pod_topics, read_store_topics
 from tests.support.operator.crd import check_status, fill_defaults
 
 Manifest = dict[str, Any]
@@ -186,13 +188,16 @@ class FakeKube:
             metadata["generation"] += 1
         self._read_specs[metadata["uid"], metadata["generation"]] = _copy(spec)
 
-    async def list_resources(self, *, require_all: bool = False, fresh: bool = False) -> Sequence[Manifest]:
+    async def list_resources(
+        self, *, topics: Sequence[str] = (), require_all: bool = False, fresh: bool = False
+    ) -> Sequence[Manifest]:
         """See `KubeClient`."""
         await asyncio.sleep(0)  # Let other tasks run, as a real request does.
         with self._read("list_resources", fresh=fresh):
             if self.refusing_namespaces and require_all:
                 raise KubeRefused(f"forbidden in the namespace {min(self.refusing_namespaces)}")
-            return _copy([body for key, body in self.resources.items() if key[0] not in self.refusing_namespaces])
+            listed = [body for key, body in self.resources.items() if key[0] not in self.refusing_namespaces]
+            return _copy([body for body in listed if not topics or not read_store_topics(body).isdisjoint(topics)])
 
     async def get_child(self, kind: str, namespace: str, name: str, *, fresh: bool = False) -> Manifest | None:
         """See `KubeClient`."""
@@ -321,10 +326,15 @@ class FakeKube:
                 else:
                     self.remove(item, orphan=False)
 
-    async def list_pods(self, namespace: str | None, selector: str, *, fresh: bool = False) -> Sequence[Manifest]:
+    async def list_pods(self, namespace: str, selector: str, *, fresh: bool = False) -> Sequence[Manifest]:
         """See `KubeClient`."""
         with self._read("list_pods", fresh=fresh):
             return _select((self if fresh else self._cached).pods, namespace, selector)
+
+    async def list_topic_pods(self, topic_id: str) -> Sequence[Manifest]:
+        """See `KubeClient`."""
+        with self._read("list_pods", fresh=True):
+            return _select([pod for pod in self.pods if topic_id in read_pod_topics(pod)], None, REPLICAS_SELECTOR)
 
     async def list_jobs(self, namespace: str, selector: str) -> Sequence[Manifest]:
         """See `KubeClient`."""

@@ -116,6 +116,13 @@ class KubeContract:
             assert (await get(site)).identity.uid in {parse_resource(body).identity.uid for body in bodies}
 
     @pytest.mark.asyncio
+    async def test_a_resource_is_listed_by_the_name_of_its_topic(self, site: KubeSite) -> None:
+        resource = await get(site)
+        for topic, uids in ((resource.spec.topic.name, [resource.identity.uid]), ("no-such-topic", [])):
+            bodies = await site.kube.list_resources(topics=[topic])
+            assert [parse_resource(body).identity.uid for body in bodies] == uids
+
+    @pytest.mark.asyncio
     async def test_the_version_is_a_supported_version(self, site: KubeSite) -> None:
         assert (1, 29) <= await site.kube.get_version() < (2, 0)
 
@@ -285,7 +292,7 @@ class KubeContract:
     @pytest.mark.asyncio
     async def test_pods_are_listed_by_their_labels(self, site: KubeSite) -> None:
         assert list(await site.kube.list_pods(site.namespace, "a=b,c=d")) == []
-        assert list(await site.kube.list_pods(None, "a=b,c=d")) == []
+        assert list(await site.kube.list_topic_pods("no-such-id")) == []
         assert list(await site.kube.list_jobs(site.namespace, "a=b,c=d")) == []
         assert list(await site.kube.list_replica_sets(site.namespace, "a=b,c=d")) == []
 

@@ -32,6 +32,23 @@ class Writer:
     owner: str
 
 
+def read_store_topics(body: JsonObject) -> set[str]:
+    """Return the names and the id by which a resource can be a rival or a sharer. Its spec may be invalid."""
+    metadata = get_object(body, "metadata")
+    name = get_object(body, "spec", "topic").get("name") or f"{metadata.get('namespace')}.{metadata.get('name')}"
+    return {str(name), *read_bound_topics(get_object(body, "status"))}
+
+
+def read_bound_topics(status: JsonObject) -> set[str]:
+    """Return the name and the id of the topic in a resource's status, if it has a topic."""
+    return {str(value) for field in ("name", "id") if (value := get_object(status, "topic").get(field))}
+
+
+def read_pod_topics(pod: JsonObject) -> set[str]:
+    """Return the id of a pod's topic, if it has a topic."""
+    return set(filter(None, [read_variables(pod).get(names.ENV_TOPIC_ID)]))
+
+
 def parse_valid_resources(bodies: Iterable[JsonObject]) -> list[Resource]:
     """Parse the resources, and skip those that can't be parsed."""
     resources = []

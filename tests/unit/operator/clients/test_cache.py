@@ -45,6 +45,10 @@ class Cluster:
         self.requests.append(key)
         return None if self.version is None else build_store(self.version)
 
+    async def list_stores(self) -> list[JsonObject] | None:
+        keys = self.cache.find_stores(KIND, None, ())
+        return None if keys is None else [store for key in keys if (store := await self.get(key))]
+
     async def get(self, key: ObjectKey = STORE, *, fresh: bool = False) -> JsonObject | None:
         return await self.cache.get(key, self.fetch, fresh=fresh)
 
@@ -53,7 +57,7 @@ async def test_a_synced_index_answers_without_a_request() -> None:
     cluster = Cluster()
     assert await cluster.get() == build_store(9)
     assert await cluster.get(STORE._replace(name="absent")) is None
-    assert await cluster.cache.list_stores(None, cluster.fetch) == [build_store(9)]
+    assert await cluster.list_stores() == [build_store(9)]
     assert cluster.requests == []
 
 
@@ -62,7 +66,7 @@ async def test_an_incomplete_index_does_not_answer() -> None:
     cluster.index.clear()
     cluster.index.unindexed_uids.add("uid")
     assert await cluster.get() == build_store(9)
-    assert await cluster.cache.list_stores(None, cluster.fetch) is None
+    assert await cluster.list_stores() is None
 
 
 @pytest.mark.parametrize(("old", "new"), [(9, 10), (None, 10), (9, None)], ids=["change", "creation", "deletion"])
@@ -74,7 +78,7 @@ async def test_reads_show_a_write_before_the_index_does(old: int | None, new: in
     store = build_store(new) if new else None
     for _ in range(2):
         assert await cluster.get() == store
-        assert await cluster.cache.list_stores(None, cluster.fetch) == ([store] if store else [])
+        assert await cluster.list_stores() == ([store] if store else [])
     cluster.sync()
     await cluster.get()
     cluster.requests.clear()

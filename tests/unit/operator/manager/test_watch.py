@@ -53,6 +53,13 @@ def test_only_annotations_with_our_prefix_count() -> None:
     assert changes.is_new("a/b", "MODIFIED", META)
 
 
+def test_of_the_labels_only_the_canary_label_counts() -> None:
+    changes = ChangeFilter()
+    changes.is_new("a/b", None, META)
+    assert not changes.is_new("a/b", "MODIFIED", {**META, "labels": {"team": "x"}})
+    assert changes.is_new("a/b", "MODIFIED", {**META, "labels": {"sharedlog.dev/canary": "ignore"}})
+
+
 def test_a_deleted_resource_counts_and_is_forgotten() -> None:
     changes = ChangeFilter()
     changes.is_new("a/b", None, META)
