@@ -47,6 +47,7 @@ def test_a_resource_becomes_a_topic_and_a_deployment_and_serves(shared_store: St
         assert [owner["uid"] for owner in owners] == [resource["metadata"]["uid"]]
     assert condition_of(resource, "TopicReady")["status"] == "True"
     assert resource["status"]["readyReplicas"] == 3
+    assert shared_store.warnings() == []
 
     with shared_store.clients(shared_store.await_pods(3)) as (first, second, _):
         written = first.put(b"greeting", b"hello")
@@ -72,7 +73,7 @@ def test_all_pods_deleted_at_once_come_back_with_the_data(shared_store: Store) -
 
 
 def test_kubectl_scale_removes_replicas_and_adds_replicas_that_start_from_a_peer(shared_store: Store) -> None:
-    before = shared_store.await_pods(3)
+    before, earlier_warnings = shared_store.await_pods(3), shared_store.warnings()
     write_keys(shared_store, SMALL_LOG_OFFSETS)
     with shared_store.clients(before[:1]) as (client,):
         token = client.put(b"key", b"value").token
@@ -85,6 +86,7 @@ def test_kubectl_scale_removes_replicas_and_adds_replicas_that_start_from_a_peer
         with shared_store.clients(pods) as clients:
             assert [client.get(b"key", token=token).body for client in clients] == [b"value"] * replicas
     assert_started_from_peers(shared_store, [pod for pod in pods if pod.uid not in {each.uid for each in before}])
+    assert shared_store.warnings() == earlier_warnings
 
 
 @pytest.mark.timeout(600)
@@ -145,3 +147,4 @@ def test_a_recreated_store_serves_the_data_of_its_retained_topic(
     assert store.await_ready()["status"]["topic"]["id"] == topic_id
     with store.clients(store.await_pods(1)) as (client,):
         assert client.get(b"kept", token=token).body == b"value"
+    assert store.warnings() == []

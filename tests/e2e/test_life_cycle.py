@@ -100,6 +100,7 @@ def test_a_suspended_store_runs_no_pod_and_wakes_with_its_data(store: Store) -> 
     store.await_ready()
     with store.clients(store.await_pods(3)) as clients:
         assert [client.get(b"kept", token=token).body for client in clients] == [b"value"] * 3
+    assert store.warnings() == []
 
 
 @pytest.mark.timeout(600)

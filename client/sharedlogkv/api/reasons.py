@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple, Self
 
 
 class Kind(Enum):
-    """The situation that a reason describes. All kinds except `NORMAL` and `CHANGE` post a Warning event."""
+    """The situation that a reason describes. Its event is a Warning, unless the kind is `NORMAL` or `CHANGE`."""
 
     NORMAL = "The store is as its owner wants it."
     CHANGE = "A change is in progress."
@@ -70,6 +70,7 @@ class Row(NamedTuple):
         command: a command that fixes the problem, or shows details. It never deletes data.
         runbook: the page and the section with more details, unless this is the reason's entry in the runbook.
         outage: set if `Available` can be False with this reason.
+        grace_seconds: set for a `CHANGE` that is a fault if it lasts. It warns after this time without progress.
     """
 
     word: str
@@ -81,6 +82,7 @@ class Row(NamedTuple):
     command: str | None = None
     runbook: str | None = None
     outage: Outage | None = None
+    grace_seconds: int | None = None
 
 
 # In commands, {kubectl} and {options} have the user's options and the store's namespace. {cluster} has no namespace.
@@ -369,10 +371,10 @@ class Reason(StrEnum):
     FOREIGN_TRANSACTION = Row("ForeignTransaction", Kind.LOG, rank=90,
         advice="End the other program's open transaction on the topic, or wait for its timeout.",
         outage=Outage("writes, consistent reads", "Another program's transaction holds up the topic."))
-    REPLICAS_NOT_READY = Row("ReplicasNotReady", Kind.CHANGE,
+    REPLICAS_NOT_READY = Row("ReplicasNotReady", Kind.CHANGE, grace_seconds=120,  # a pod may need a node and its image
         advice="Wait for the replicas. If one does not start, its state or its log has the cause.", command=LOGS,
         outage=Outage("all", "No replica is ready. `Ready` has the cause."))
-    NO_LEADER = Row("NoLeader", Kind.CHANGE, Mark.IMAGE,
+    NO_LEADER = Row("NoLeader", Kind.CHANGE, Mark.IMAGE, grace_seconds=30,
         advice="Wait for the election. The message says why the last claim has failed.", command=LOGS,
         outage=Outage("writes", "No replica can become the leader, as with too few in-sync brokers."))
     LEADER_UNREACHABLE = Row("LeaderUnreachable", Kind.WAIT, Mark.IMAGE, rank=170,
@@ -418,6 +420,9 @@ LOG_WARNINGS: Final = select(Kind.LOG)
 
 WARNING_REASONS: Final = tuple(reason for reason in BY_RANK if reason.row.rank != _UNRANKED)
 """The reasons that replicas report, the gravest first."""
+
+GRACE_SECONDS: Final[dict[str, int]] = {each: each.row.grace_seconds for each in Reason if each.row.grace_seconds}
+"""The reasons that a healthy store passes through, with the time after which they are a fault."""
 
 OUTAGES: Final = {reason: reason.row.outage for reason in Reason if reason.row.outage}
 """The reasons with which `Available` is False."""

@@ -98,6 +98,12 @@ class Store:
         what = f"store {self.name} has {count} Ready pods"
         return wait_until(settled, what=what, timeout_seconds=timeout_seconds, every_seconds=EVERY_SECONDS)
 
+    def warnings(self) -> list[str]:
+        """Return the Warning events of the resource, each with its count. Events of its pods do not count."""
+        selector = f"type=Warning,involvedObject.kind=SharedLogKV,involvedObject.name={self.name}"
+        found = self.cluster.request("GET", f"/api/v1/namespaces/{self.namespace}/events?fieldSelector={selector}")
+        return sorted(f"{each['reason']} ({each['count']}): {each['message']}" for each in found["items"])
+
     def credentials(self, port: int = DATA_PORT) -> Credentials:
         """Return the admin's current credentials. They are empty for the data port of an `OPEN_AND_PLAIN` store."""
         secret = self.cluster.request("GET", f"/api/v1/namespaces/{self.namespace}/secrets/{self.name}-admin")

@@ -17,6 +17,15 @@ ENCRYPTION_LIMITED: Final = "EncryptionLimited"
 STEP_NOTICES: Final = ("UpgradeHalted", "MemoryLimited", "CertificateLimited", ENCRYPTION_LIMITED)
 """The conditions that steps set with `Outcome.notices`. They exist only while they are True."""
 
+STABLE_CONDITIONS: Final = ("Ready", "Available", "Reconciling", "Stalled")
+"""The conditions that scripts should wait for."""
+
+TIMED_CONDITIONS: Final = ("Ready", "LeaderElected")
+"""The conditions in which a reason of `GRACE_SECONDS` can become a fault."""
+
+FAULT_PREFIX: Final = "needs attention: "
+"""The beginning of the message of such a fault."""
+
 CONDITION_TYPES: Final = {
     "Ready": (
         "All replicas serve, with the latest template and on the right topic, and writes work. A suspended store is "
@@ -87,6 +96,11 @@ class Condition:
     message: str
     last_transition_time: datetime | None = field(default=None, compare=False)
     observed_generation: int | None = field(default=None, compare=False)
+
+    @property
+    def is_fault(self) -> bool:
+        """True if the reason, which is normal during a change, has turned out to be a fault."""
+        return self.message.startswith(FAULT_PREFIX)
 
 
 @dataclass(frozen=True, slots=True)

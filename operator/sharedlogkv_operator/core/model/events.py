@@ -9,13 +9,7 @@ from typing import Final
 from sharedlogkv.api.reasons import Kind, Mark, Reason, select
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.json_fields import get_object
-from sharedlogkv_operator.core.model.conditions import (
-    STEP_NOTICES,
-    TOPIC_NOTICES,
-    Condition,
-    ConditionStatus,
-    format_time,
-)
+from sharedlogkv_operator.core.model.conditions import STEP_NOTICES, TOPIC_NOTICES, Condition, format_time
 from sharedlogkv_operator.core.model.outcome import Event
 from sharedlogkv_operator.core.model.resource import Identity
 from sharedlogkv_operator.core.text import shorten
@@ -73,8 +67,8 @@ class EventReason(Enum):
     """Warning: the replicas use another CA. Clients without it can't connect."""
 
 
-NORMAL_REASONS: Final = frozenset(select(Kind.NORMAL, Kind.CHANGE)) - {Reason.NO_LEADER}
-"""A change to any other reason is a warning."""
+NORMAL_REASONS: Final = frozenset(select(Kind.NORMAL, Kind.CHANGE))
+"""A change to any other reason is a warning. So is a fault with one of these (`core/status/faults.py`)."""
 
 CONDITIONS_WITH_EVENTS: Final = (
     "TopicReady",
@@ -99,7 +93,7 @@ BINDING_ACTIONS: Final = frozenset({EventReason.TOPIC_CREATED.value, EventReason
 def derive_events(
     before: Mapping[str, Condition], after: Sequence[Condition], actions: Sequence[Event] = ()
 ) -> tuple[Event, ...]:
-    """Return the events of a pass: its actions, then each new status or reason of a condition.
+    """Return the events of a pass: its actions, then each new status, reason or fault of a condition.
 
     A new message alone has no event, because messages contain counts. Conditions with the same reason share one event.
     """
@@ -109,16 +103,11 @@ def derive_events(
         skipped.add(Reason.TOPIC_BOUND.value)
     for new in (current[type_] for type_ in CONDITIONS_WITH_EVENTS if type_ in current):
         old = before.get(new.type)
-        if new.reason not in skipped and (old is None or (old.status, old.reason) != (new.status, new.reason)):
-            events.append(Event(_is_warning(old, new), new.reason, new.message))
+        is_new = old is None or (old.status, old.reason, old.is_fault) != (new.status, new.reason, new.is_fault)
+        if is_new and new.reason not in skipped:
+            events.append(Event(new.is_fault or new.reason not in NORMAL_REASONS, new.reason, new.message))
         skipped.add(new.reason)
     return tuple(events)
-
-
-def _is_warning(old: Condition | None, new: Condition) -> bool:
-    if new.reason == Reason.REPLICAS_NOT_READY.value:  # This is normal while a store starts.
-        return old is not None and old.status is ConditionStatus.TRUE and old.reason != Reason.SUSPENDED.value
-    return new.reason not in NORMAL_REASONS
 
 
 def build_event(event: Event, identity: Identity, *, now: datetime, instance: str) -> dict[str, object]:

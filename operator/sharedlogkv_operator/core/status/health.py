@@ -40,6 +40,7 @@ from sharedlogkv_operator.core.model.conditions import (
 from sharedlogkv_operator.core.model.outcome import Outcome, Replicas
 from sharedlogkv_operator.core.model.resource import PartialResource, Resource
 from sharedlogkv_operator.core.status.availability import SUSPENDED, find_outage, judge_availability
+from sharedlogkv_operator.core.status.faults import mark_fault
 from sharedlogkv_operator.core.status.fullness import NEARLY_FULL
 from sharedlogkv_operator.core.status.leader_elected import judge_leader
 from sharedlogkv_operator.core.status.notices import list_notices
@@ -67,9 +68,10 @@ def derive_conditions(resource: PartialResource, outcome: Outcome, *, now: datet
     topic = describe_topic(outcome)
     last_copy = _last_copy(resource, outcome, previous)
     ready = _add_next_step(resource, outcome, _ready(outcome, topic, previous), last_copy)
+    ready = mark_fault(ready, outcome.replicas, previous)
     observed = [ready, judge_availability(outcome, topic, previous)]
     if outcome.wants_leader:
-        observed.append(judge_leader(outcome.replicas))
+        observed.append(mark_fault(judge_leader(outcome.replicas), outcome.replicas, previous))
     if _is_brief_api_failure(outcome, ready, previous):
         observed = [previous.valid(condition.type) or condition for condition in observed]
     paused = [outcome.pause.to_condition("Paused", TRUE)] if outcome.pause else []

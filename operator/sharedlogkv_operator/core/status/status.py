@@ -7,12 +7,13 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import Final
 
-from sharedlogkv.api.reasons import Reason
+from sharedlogkv.api.reasons import GRACE_SECONDS, Reason
 from sharedlogkv_operator.core.children.manifests import build_endpoint, build_etcd_endpoint, build_selector_text
 from sharedlogkv_operator.core.json_fields import JsonObject, get_objects
 from sharedlogkv_operator.core.model.backup_status import RestoreState, parse_restore_status
 from sharedlogkv_operator.core.model.conditions import (
     CONDITION_TYPES,
+    TIMED_CONDITIONS,
     Condition,
     ConditionStatus,
     Finding,
@@ -169,8 +170,10 @@ def _round_lag(lag_seconds: float, *, shown: object) -> int:
 
 
 def _build_condition(condition: Condition, resource: PartialResource, now: datetime) -> JsonObject:
-    """Return the condition as JSON. Its `lastTransitionTime` only changes with its status."""
-    times = {(item["type"], item["status"]): item["lastTransitionTime"] for item in list_raw_conditions(resource.raw)}
+    """Return the condition as JSON. Its `lastTransitionTime` changes with its status, and when a grace begins."""
+    is_timed = condition.type in TIMED_CONDITIONS and condition.reason in GRACE_SECONDS
+    earlier = [item for item in list_raw_conditions(resource.raw) if not is_timed or item["reason"] == condition.reason]
+    times = {(item["type"], item["status"]): item["lastTransitionTime"] for item in earlier}
     return {
         "type": condition.type,
         "status": condition.status.value,

@@ -36,11 +36,13 @@ def test_progress_is_normal() -> None:
     assert events == (Event(False, "TopicBound", "bound"), Event(False, "ReplicasNotReady", "0 of 3"))
 
 
-def test_losing_replicas_of_a_ready_store_is_a_warning() -> None:
+def test_missing_replicas_of_a_ready_store_are_a_warning_once_they_are_a_fault() -> None:
     before = pair(ready(ConditionStatus.TRUE, "Serving"), BOUND)
-    assert derive_events(before, [ready(ConditionStatus.FALSE, "ReplicasNotReady", "2 of 3"), BOUND]) == (
-        Event(True, "ReplicasNotReady", "2 of 3"),
-    )
+    missing = ready(ConditionStatus.FALSE, "ReplicasNotReady", "2 of 3")
+    fault = ready(ConditionStatus.FALSE, "ReplicasNotReady", "needs attention: 2 of 3")
+    assert derive_events(before, [missing, BOUND]) == (Event(False, "ReplicasNotReady", "2 of 3"),)
+    assert derive_events(pair(missing, BOUND), [fault, BOUND]) == (Event(True, "ReplicasNotReady", fault.message),)
+    assert derive_events(pair(fault, BOUND), [fault, BOUND]) == ()
 
 
 def test_a_store_that_becomes_nearly_full_is_a_warning() -> None:
@@ -64,7 +66,7 @@ def test_losing_and_electing_a_leader_have_one_event_each() -> None:
     )
     serving, stuck = ready(ConditionStatus.TRUE, "Serving"), ready(ConditionStatus.FALSE, "NoLeader", "m")
     before = {**pair(serving, BOUND), "LeaderElected": elected}
-    assert derive_events(before, [stuck, BOUND, none]) == (Event(True, "NoLeader", "m"),)
+    assert derive_events(before, [stuck, BOUND, none]) == (Event(False, "NoLeader", "m"),)
     after = {**pair(stuck, BOUND), "LeaderElected": none}
     assert derive_events(after, [serving, BOUND, elected]) == (
         Event(False, "Elected", "a leads"),
