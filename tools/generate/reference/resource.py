@@ -12,7 +12,7 @@ from sharedlogkv_operator import config
 from sharedlogkv_operator.core import children, constants
 from sharedlogkv_operator.core.autoscaler.decision import Limit, Rule
 from sharedlogkv_operator.core.model import pods
-from sharedlogkv_operator.core.model.conditions import CONDITION_TYPES
+from sharedlogkv_operator.core.model.conditions import CONDITION_TYPES, FAULT_PREFIX, STABLE_CONDITIONS
 from sharedlogkv_operator.core.model.events import CONDITIONS_WITH_EVENTS, EventReason
 from sharedlogkv_operator.metrics import Metrics
 from tools.generate.markdown import (
@@ -51,6 +51,8 @@ def render() -> str:
         *_describe_constants(pods, "DELETION_COST|MEMORY_LABEL|SECRETS_VERSION"),
     ]
     annotations = [each for module in (names, constants) for each in _describe_constants(module, r"\w+_ANNOTATION")]
+    informative = [(name, meaning) for name, meaning in CONDITION_TYPES.items() if name not in STABLE_CONDITIONS]
+    graces = " or ".join(f"{seconds} seconds (`{reason}`)" for reason, seconds in reasons.GRACE_SECONDS.items())
     return format_page(
         "# The resource and its operator",
         "## The resource",
@@ -69,9 +71,13 @@ def render() -> str:
         format_terms(("kind", "purpose"), read_section(children.__name__, "Children")),
         format_terms(("label or annotation that the operator sets", "meaning"), labels),
         "## Conditions",
+        "Scripts should wait only for these conditions, as with `kubectl wait --for=condition=Ready`:",
+        format_terms(("condition", "True means"), ((name, CONDITION_TYPES[name]) for name in STABLE_CONDITIONS)),
         "`Ready` and `Available` are False only for a fault that the operator has observed. If it can't observe the "
         "store, they stay as they were, or become Unknown.",
-        format_terms(("condition", "True means"), CONDITION_TYPES.items()),
+        "The other conditions and all reasons are informative. They keep their names (docs/production.md#promises), "
+        "but a release may add others, and may reword any message.",
+        format_terms(("condition", "True means"), informative),
         "## Reasons",
         "The reason of `Ready` is the column `STATUS` of `kubectl get slkv`. docs/operations.md#runbook explains each "
         "reason.",
@@ -79,6 +85,8 @@ def render() -> str:
             ("situation", "reasons"), ((text, format_names(words)) for text, words in group_reasons().items())
         ),
         "## Events",
+        f"A healthy store posts no Warning. A change becomes one when a replica crashes, or after {graces} without "
+        f"progress. The message then begins with `{FAULT_PREFIX.rstrip(': ')}`.",
         f"Each transition of {format_names(CONDITIONS_WITH_EVENTS)} is an event. So are these:",
         format_terms(("event", "meaning"), describe_members(EventReason)),
         "## The operator's settings",
