@@ -6,7 +6,7 @@
 - An index by topic names the stores that may use a topic. `reconcile.topic_conflicts` explains why it is enough.
 """
 
-from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any, Final, NamedTuple
 
@@ -18,6 +18,9 @@ from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 
 LISTED_KINDS: Final = ("Pod", "Job")
 """A store has several objects of these kinds. They are indexed by the name of their store, so only lists are cached."""
+
+INDEXED_LABELS: Final = (names.STORE_LABEL, constants.SOURCE_LABEL)
+"""The labels that name the stores of a pod or a Job: its own store, and the store that it copies."""
 
 
 class ObjectKey(NamedTuple):
@@ -41,6 +44,11 @@ class ObjectMeta(msgspec.Struct, frozen=True, rename="camel"):
 def parse_metadata(body: JsonObject) -> ObjectMeta:
     """Return the metadata of an object or a manifest."""
     return msgspec.convert(body["metadata"], ObjectMeta)
+
+
+def list_stores(labels: Mapping[str, str]) -> set[str]:
+    """Return the names of the stores in `INDEXED_LABELS`."""
+    return {labels[label] for label in INDEXED_LABELS if labels.get(label)}
 
 
 Fetch = Callable[[ObjectKey], Awaitable[JsonObject | None]]
@@ -69,8 +77,8 @@ class Index:
     """The watched objects of one kind, and the state of their watch.
 
     Attributes:
-        entries: the objects by namespace and name, and then by uid. `LISTED_KINDS` have the name of their
-            store. Secrets have no entries.
+        entries: the objects by namespace and name, and then by uid. `LISTED_KINDS` have the names of their
+            stores. Secrets have no entries.
         unindexed_uids: objects of the latest list that are not in the index yet.
         is_watching: True while the API server has accepted the latest watch request.
     """
@@ -79,7 +87,7 @@ class Index:
         self.entries: dict[tuple[str, str], dict[str, Entry]] = {}
         self.unindexed_uids: set[str] = set()
         self.is_watching = False
-        self._keys_by_uid: dict[str, tuple[str, str]] = {}
+        self._keys_by_uid: dict[str, Collection[tuple[str, str]]] = {}
 
     @property
     def is_synced(self) -> bool:
@@ -90,25 +98,27 @@ class Index:
         """Return the entries that have this name."""
         return self.entries.get((namespace, name), {}).values()
 
-    def put(self, name: str, body: JsonObject) -> bool:
+    def put(self, kind: str, body: JsonObject) -> bool:
         """Add or replace an object. Return True if more than its version has changed."""
         metadata = parse_metadata(body)
-        key = (metadata.namespace, name)
-        former = self.entries.get(key, {}).get(metadata.uid)
-        self.remove(metadata.uid)
-        self._keys_by_uid[metadata.uid] = key
+        former = self.remove(metadata.uid)
         unversioned = {**body, "metadata": {**get_object(body, "metadata"), "resourceVersion": ""}}
-        json = msgspec.json.encode(unversioned, order="deterministic")
-        self.entries.setdefault(key, {})[metadata.uid] = Entry(int(metadata.resource_version), json)
-        return former is None or former.json != json
+        entry = Entry(int(metadata.resource_version), msgspec.json.encode(unversioned, order="deterministic"))
+        found_by = list_stores(metadata.labels) if kind in LISTED_KINDS else [metadata.name]
+        keys = self._keys_by_uid[metadata.uid] = [(metadata.namespace, name) for name in found_by]
+        for key in keys:
+            self.entries.setdefault(key, {})[metadata.uid] = entry
+        return former is None or former.json != entry.json
 
-    def remove(self, uid: str) -> None:
-        """Remove an object, if it is present."""
+    def remove(self, uid: str) -> Entry | None:
+        """Remove and return an object, if it is present."""
         self.unindexed_uids.discard(uid)
-        if (key := self._keys_by_uid.pop(uid, None)) is not None:
-            del self.entries[key][uid]
+        entry = None
+        for key in self._keys_by_uid.pop(uid, ()):
+            entry = self.entries[key].pop(uid)
             if not self.entries[key]:
                 del self.entries[key]
+        return entry
 
     def clear(self) -> None:
         """Remove all objects."""
@@ -178,16 +188,14 @@ class Cache:
         return sorted(key for key in keys if namespace in (None, key.namespace))
 
     def list_labelled(self, kind: str, namespace: str, selector: str) -> Sequence[JsonObject] | None:
-        """Return the pods or Jobs that match `selector` (`a=b,c=d`). Return None without a synced index."""
-        index = self._find_index(kind, namespace)
-        if index is None or not index.is_synced:
+        """Return the pods or Jobs that match `selector` (`a=b,c=d`).
+
+        Return None without a synced index, or if the selector names no store.
+        """
+        index, labels = self._find_index(kind, namespace), dict(term.split("=") for term in selector.split(","))
+        if index is None or not index.is_synced or not (stores := list_stores(labels)):
             return None
-        labels = dict(term.split("=") for term in selector.split(","))
-        if names.STORE_LABEL in labels:
-            keys = [(namespace, labels[names.STORE_LABEL])]
-        else:
-            keys = [key for key in index.entries if namespace == key[0]]
-        objects = (entry.decode() for key in keys for entry in index.find(*key))
+        objects = (entry.decode() for entry in index.find(namespace, stores.pop()))
         return [each for each in objects if labels.items() <= parse_metadata(each).labels.items()]
 
     @contextmanager

@@ -55,7 +55,8 @@ SELF_REVIEW_PATH: Final = "/apis/authentication.k8s.io/v1/selfsubjectreviews"
 """Every user may ask for its own name."""
 
 REQUEST_SECONDS: Final = 10.0
-PAGE_LIMIT: Final = 500
+PAGE_LIMIT: Final = 100
+"""With pages of 500, the start with 1,000 stores takes up to 150 MiB more."""
 
 APPLY: Final = "application/apply-patch+yaml"
 JSON_PATCH: Final = "application/json-patch+json"

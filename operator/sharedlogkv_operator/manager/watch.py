@@ -21,7 +21,7 @@ import msgspec
 from kubernetes.aio.client import Configuration
 
 from sharedlogkv.api.names import GROUP, STORE_LABEL
-from sharedlogkv_operator.clients.cache import LISTED_KINDS, Cache, ObjectKey, ObjectMeta, parse_metadata
+from sharedlogkv_operator.clients.cache import LISTED_KINDS, Cache, ObjectKey, ObjectMeta, list_stores, parse_metadata
 from sharedlogkv_operator.clients.kube import CHILD_KINDS, KINDS, PAGE_LIMIT, build_path
 from sharedlogkv_operator.clients.kube_connection import create_watch_session
 from sharedlogkv_operator.core import constants
@@ -57,7 +57,7 @@ class ChangeFilter:
     def __init__(self) -> None:
         self._seen: dict[str, object] = {}
 
-    def list_stores(self, namespace: str | None) -> list[str]:
+    def list_known(self, namespace: str | None) -> list[str]:
         """Return the known stores of a namespace. None stands for all namespaces."""
         return [key for key in self._seen if namespace in (None, key.partition("/")[0])]
 
@@ -160,29 +160,30 @@ class Watcher:
 
     async def _handle_event(self, *, event: kopf.RawEvent, param: object = None, **_: object) -> None:
         """Update the index, and request a pass of the object's store."""
-        kind, body, is_deleted = str(param), dict(event["object"]), event["type"] == "DELETED"
+        kind, body, event_type = str(param), dict(event["object"]), event["type"]
         metadata = parse_metadata(body)
         if kind == "Secret":
             self._handle_secret(ObjectKey(kind, metadata.namespace, metadata.name))
             return
-        store_name = metadata.name if kind == constants.KIND else metadata.labels.get(STORE_LABEL, "")
-        key = f"{metadata.namespace}/{store_name}"
-        _, index = self._indices[build_path(kind, metadata.namespace if self._namespaces else None)]
-        if is_deleted:
+        index = self._indices[build_path(kind, metadata.namespace if self._namespaces else None)][1]
+        if event_type == "DELETED":
             index.remove(metadata.uid)
-        elif not index.put(store_name if kind in LISTED_KINDS else metadata.name, _drop_unread_fields(kind, body)):
+        elif not index.put(kind, _drop_unread_fields(kind, body)):
+            return
+        if kind == constants.KIND:
+            self._handle_store(metadata, body, event_type)
             return
         if kind == "Pod":
-            self._cache.add_topic_user(metadata.namespace, store_name, read_pod_topics(body))
-        elif kind == constants.KIND:
-            self._cache.add_topic_user(metadata.namespace, store_name, read_store_topics(body))
-            if not self._changes.is_new(key, event["type"], get_object(body, "metadata")):
-                return
-            self._track_secrets(key, set() if is_deleted else _find_secrets(body))
-        if store_name:
+            self._cache.add_topic_user(metadata.namespace, metadata.labels.get(STORE_LABEL, ""), read_pod_topics(body))
+        for store in list_stores(metadata.labels):  # The NetworkPolicy of a Job's source must admit the Job.
+            self._enqueue(f"{metadata.namespace}/{store}")
+
+    def _handle_store(self, metadata: ObjectMeta, body: JsonObject, event_type: str | None) -> None:
+        key = f"{metadata.namespace}/{metadata.name}"
+        self._cache.add_topic_user(metadata.namespace, metadata.name, read_store_topics(body))
+        if self._changes.is_new(key, event_type, get_object(body, "metadata")):
+            self._track_secrets(key, set() if event_type == "DELETED" else _find_secrets(body))
             self._enqueue(key)
-        if kind == "Job" and (source := metadata.labels.get(constants.SOURCE_LABEL)):
-            self._enqueue(f"{metadata.namespace}/{source}")  # Its NetworkPolicy must admit the Job.
 
     def _handle_secret(self, secret: ObjectKey) -> None:
         """Forget a changed Secret, and request a pass of each store that uses it."""
@@ -225,7 +226,7 @@ class Watcher:
                 index.clear()  # No event reports the objects that were deleted while the watch was down.
                 if _is_for_secrets(request):
                     self._cache.invalidate_secrets()
-                for store in self._changes.list_stores(namespace):
+                for store in self._changes.list_known(namespace):
                     self._enqueue(store)
             index.unindexed_uids.update(item.metadata.uid for item in page.items)
         return response

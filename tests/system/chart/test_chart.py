@@ -14,7 +14,7 @@ from sharedlogkv_operator.config import parse_config
 from sharedlogkv_operator.core.children.manifests import PodMonitorSettings
 from sharedlogkv_operator.manager.watch import WATCHED_KINDS
 from tests.support.cluster.kubectl import Cluster, Manifest
-from tests.system.chart.rendering import render_chart
+from tests.system.chart.rendering import parse_manifests, render_chart
 from tools.commands import CommandFailed
 from tools.project import CHART, REPOSITORY, VERSION
 
@@ -147,6 +147,23 @@ def test_the_reused_values_of_the_first_chart_render_like_the_present_defaults(c
         cluster.helm("template", str(each), "--kube-version=1.34.0", "--set", setting) for each in (chart, CHART)
     )
     assert old == new
+
+
+@pytest.mark.parametrize(
+    ("reused", "settings", "wave_size"),
+    [
+        (None, [], 50),
+        (None, ["upgrade.pauseSeconds=30"], 1),
+        ({"pauseSeconds": 30, "timeoutSeconds": 900}, [], 1),
+        ({"pauseSeconds": 30, "timeoutSeconds": 900}, ["upgrade.maxWaveSize=8"], 8),
+    ],
+)
+def test_a_pace_that_is_set_or_reused_means_one_store_at_a_time(cluster, tmp_path, reused, settings, wave_size):
+    chart = shutil.copytree(CHART, tmp_path / "chart")
+    values = yaml.safe_load((chart / "values.yaml").read_text())
+    (chart / "values.yaml").write_text(yaml.safe_dump({**values, "upgrade": reused or values["upgrade"]}))
+    text = cluster.helm("template", str(chart), "--kube-version=1.34.0", *(f"--set={each}" for each in settings))
+    assert parse_config([], variables(parse_manifests(text))).upgrade_pace.max_wave_size == wave_size
 
 
 def test_roles_and_cluster_role_hold_the_same_rules() -> None:

@@ -4,7 +4,7 @@ import contextlib
 
 import pytest
 
-from sharedlogkv_operator.clients.cache import Cache, ObjectKey
+from sharedlogkv_operator.clients.cache import Cache, Entry, ObjectKey
 from sharedlogkv_operator.core.constants import KIND
 from sharedlogkv_operator.core.errors import KubeUnavailable
 from sharedlogkv_operator.core.json_fields import JsonObject
@@ -35,7 +35,7 @@ class Cluster:
     def sync(self) -> None:
         self.index.clear()
         if self.version is not None:
-            self.index.put("store", build_store(self.version))
+            self.index.put(KIND, build_store(self.version))
 
     def write(self, version: int | None) -> None:
         with self.cache.writing(STORE):
@@ -148,3 +148,19 @@ async def test_a_secret_is_read_again_on_demand_and_after_a_write() -> None:
     with cluster.cache.writing(key):
         cluster.version = 11
     assert await cluster.get(key) == build_store(11)
+
+
+async def test_the_clones_of_a_store_are_found_without_decoding_other_jobs(monkeypatch: pytest.MonkeyPatch) -> None:
+    cache, decoded, decode = Cache(), list[Entry](), Entry.decode
+    index = cache.add_index("Job", None)
+    index.is_watching = True
+    for store, source in (("copy", "store"), ("other", "third")):
+        labels = {"sharedlog.dev/store": store, "sharedlog.dev/source": source}
+        metadata = {"namespace": "demo", "name": store, "uid": store, "resourceVersion": "1", "labels": labels}
+        index.put("Job", {"metadata": metadata})
+    monkeypatch.setattr(Entry, "decode", lambda entry: decoded.append(entry) or decode(entry))
+    for selector in ("sharedlog.dev/source=store", "sharedlog.dev/store=copy"):
+        assert [job["metadata"]["name"] for job in cache.list_labelled("Job", "demo", selector)] == ["copy"]
+    assert len(decoded) == 2
+    index.remove("copy")
+    assert cache.list_labelled("Job", "demo", "sharedlog.dev/source=store") == []
