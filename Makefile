@@ -236,6 +236,11 @@ bench: export TESTBED_KAFKA_DEFAULTS = 1
 bench: ## Measure the figures of docs/performance.md, in about 30 minutes (ARGS="--baseline COMMIT")
 	$(PIPELINE) bench
 
+.PHONY: bench-operator
+bench-operator: export TESTBED_KAFKA_DEFAULTS = 1
+bench-operator: ## Measure the operator with up to 1,000 stores, in about 15 minutes (ARGS="--sizes 1,100")
+	@$(PIPELINE) bench-operator
+
 .PHONY: bench-autoscaling
 bench-autoscaling: ## Measure the autoscaler with three kinds of clients, and draw docs/autoscaling.svg
 	@$(PIPELINE) bench-autoscaling

@@ -14,7 +14,6 @@
 import argparse
 import functools
 import os
-import platform
 import signal
 import subprocess
 import sys
@@ -55,6 +54,7 @@ from tests.bench import (
     zones,
 )
 from tests.bench.baseline import prepare_baseline
+from tests.bench.conditions import describe_conditions
 from tests.bench.errors import BenchError
 from tests.bench.figures import Figure, format_table, unmet
 from tests.bench.programs import find_program, require_program
@@ -67,7 +67,6 @@ from tools.generate import performance
 from tools.pipeline.long_run import compute_product_digest
 from tools.project import REPOSITORY
 from tools.replica_program import require_compiled
-from tools.testbed import layout
 
 PUBLISHED: dict[str, Callable[[Site], Iterable[Figure]]] = {
     "transactions": transactions.measure,
@@ -151,7 +150,8 @@ def _run(options: argparse.Namespace) -> int:
     def say(what: str) -> None:
         print(f"{time.monotonic() - begin:6.1f} s  {what}", flush=True)
 
-    conditions = _describe_conditions(interpreter.PYTHON if options.python == Path(sys.executable) else options.python)
+    python = interpreter.PYTHON if options.python == Path(sys.executable) else options.python
+    conditions = describe_conditions(python, etcd=run(require_program(str(etcd.PROGRAM)), "--version").split()[2])
     results = Results.resume(options.output, conditions) if options.measurements else Results(conditions)
     signal.signal(signal.SIGALRM, _give_up)
     options.output.parent.mkdir(parents=True, exist_ok=True)
@@ -212,24 +212,6 @@ def _list_default_measurements() -> list[str]:
     """Return the published measurements. Outside a testbed, leave out those that need its API server or its faults."""
     needs_testbed = ("kubernetes", "broker", "kafka", "zones")
     return [name for name in PUBLISHED if "TESTBED" in os.environ or not name.startswith(needs_testbed)]
-
-
-def _describe_conditions(python: Path) -> dict[str, str]:
-    """Describe the machine, the measured programs and the day."""
-    memory_gib = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
-    kernel = ".".join(platform.release().split(".")[:2])
-    versions = {
-        "Python": run(str(python), "-c", "import platform; print(platform.python_version())").strip(),
-        "etcd": run(require_program(str(etcd.PROGRAM)), "--version").split()[2],
-    }
-    if "TESTBED" in os.environ:
-        versions["Kafka"] = next(layout.JARS.glob("kafka_*.jar")).stem.rpartition("-")[2]
-    return {
-        "date": time.strftime("%Y-%m-%d", time.gmtime()),
-        "machine": f"{os.cpu_count()} cores ({platform.machine()}), {memory_gib:.0f} GiB and Linux {kernel}",
-        "versions": ", ".join(f"{program} {version}" for program, version in versions.items()),
-        "product": compute_product_digest(REPOSITORY),
-    }
 
 
 def _replica_program(python: Path) -> tuple[str, ...]:

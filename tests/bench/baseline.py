@@ -21,7 +21,7 @@ def prepare_baseline(name: str) -> list[str]:
     Raises:
         BenchError: There is no such folder or commit, or its replica can't be compiled.
     """
-    folder = Path(name).absolute() if Path(name).is_dir() else _unpack(name)
+    folder = find_checkout(name)
     if compilers := [module for module in _COMPILERS if (folder / f"{module.replace('.', '/')}.py").exists()]:
         _compile(folder, compilers[0])
     if not (folder / "build/compiled").is_dir():
@@ -29,7 +29,10 @@ def prepare_baseline(name: str) -> list[str]:
     return interpreter.build_replica_command(folder)
 
 
-def _unpack(name: str) -> Path:
+def find_checkout(name: str) -> Path:
+    """Return the folder with this name, or else a folder with the files of this commit."""
+    if Path(name).is_dir():
+        return Path(name).absolute()
     try:
         commit = run("git", "-C", str(REPOSITORY), "rev-parse", "--verify", "--short=7", f"{name}^{{commit}}")
     except CommandFailed as error:

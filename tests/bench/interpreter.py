@@ -1,4 +1,4 @@
-"""Starts a checkout's compiled replica and its command with the image's Python.
+"""Starts a checkout's programs with the image's Python.
 
 The image has Debian's Python, which is optimized with profiles. A Python from pyenv is not, and needs up to a quarter
 more processor time for the same replica.
@@ -17,14 +17,19 @@ PYTHON: Final = _DEBIAN_PYTHON if _DEBIAN_PYTHON.exists() else Path(sys.executab
 
 
 def build_replica_command(checkout: Path) -> list[str]:
-    """Return the words that start the compiled replica of a checkout with `PYTHON`.
+    """Return the words that start the compiled replica of a checkout with `PYTHON`."""
+    return build_command(checkout, "build/compiled", _MODULE)
+
+
+def build_command(checkout: Path, folder: str, module: str) -> list[str]:
+    """Return the words that start a module from this folder of a checkout with `PYTHON`.
 
     A checkout without a `.venv` gets the dependencies of this process.
     """
     venv = checkout / ".venv" if (checkout / ".venv").exists() else Path(sys.prefix)
-    folders = [checkout / folder for folder in ("build/compiled", "client", "server-common")]
+    folders = [checkout / each for each in (folder, "client", "server-common")]
     path = ":".join(map(str, [*folders, venv / f"lib/{_NAME}/site-packages"]))
-    return ["env", f"PYTHONPATH={path}", str(PYTHON), "-S", "-m", _MODULE]  # -S: no packages of the system
+    return ["env", f"PYTHONPATH={path}", str(PYTHON), "-S", "-m", module]  # -S: no packages of the system
 
 
 def build_slkv_command(replica_command: Sequence[str]) -> list[str]:

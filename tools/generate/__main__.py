@@ -21,7 +21,15 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from tools.generate import argocd_health, install_manifest, performance, protobuf_modules, reference, runbook
+from tools.generate import (
+    argocd_health,
+    install_manifest,
+    operator_performance,
+    performance,
+    protobuf_modules,
+    reference,
+    runbook,
+)
 from tools.generate.tables import TABLES
 from tools.project import CHART, CRD, REPOSITORY, VERSION
 from tools.testbed import build, machine, steps
@@ -40,7 +48,7 @@ VERSION_PLACES: Final = {
 
 PAGES_WITH_TABLES: Final = ("charts/sharedlogkv/README.md", "docs/operations.md")
 PAGES_WITH_FIGURES: Final = ("README.md", "docs/concepts.md", "docs/performance.md")
-_BLOCKS: Final = {**TABLES, **runbook.BLOCKS, **performance.BLOCKS}
+_BLOCKS: Final = {**TABLES, **runbook.BLOCKS, **performance.BLOCKS, **operator_performance.BLOCKS}
 _TABLE: Final = re.compile(r"^(<!-- generated: (.+?) -->\n).*?^(<!-- end -->)$", re.MULTILINE | re.DOTALL)
 
 

@@ -246,6 +246,13 @@ TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
         *suites.list_chaos_stages(options, suites.run_all_nemeses(options.arguments)),
     ],
     "bench": _bench,
+    "bench-operator": lambda options: [
+        builds.VENV,
+        builds.TESTBED,
+        *options.testbed("operator").around(
+            python("operator run", 1200, "tests.bench.operator", "run", *options.arguments)
+        ),
+    ],
     "bench-autoscaling": lambda options: [
         *builds.list_cluster_builds(options),
         builds.WRK,

@@ -54,6 +54,20 @@ class KubeApi:
     async def _exchange(
         self, method: str, path: str, *, body: object, content_type: str, query: Mapping[str, str]
     ) -> tuple[int, bytes]:
+        response = await self._send(method, path, body=body, content_type=content_type, query=query, timeout_seconds=20)
+        text: bytes = await response.read()  # type: ignore[no-untyped-call]  # the client is typed in part
+        return response.status, text
+
+    async def _send(
+        self,
+        method: str,
+        path: str,
+        *,
+        query: Mapping[str, str],
+        timeout_seconds: float | None,
+        body: object = None,
+        content_type: str = "application/json",
+    ) -> Any:
         serialized = await self._client.param_serialize(
             method,
             path,
@@ -62,10 +76,7 @@ class KubeApi:
             body=body,
             auth_settings=["BearerToken"],
         )
-        timeout = aiohttp.ClientTimeout(total=20)
-        response = await self._client.call_api(*serialized, _request_timeout=timeout)
-        text: bytes = await response.read()  # type: ignore[no-untyped-call]  # the client is typed in part
-        return response.status, text
+        return await self._client.call_api(*serialized, _request_timeout=aiohttp.ClientTimeout(total=timeout_seconds))
 
     async def call(self, method: str, path: str, **arguments: Any) -> Manifest:
         """The answer to a request that must succeed."""
@@ -92,6 +103,27 @@ class KubeApi:
         status, text = await self._exchange("GET", path, body=None, content_type="application/json", query=query)
         assert status == 200, text
         return [json.loads(line)["object"] for line in text.splitlines()]
+
+    async def watch(self, kind: str, namespace: str) -> AsyncIterator[tuple[str, Manifest]]:
+        """Yields `ADDED` with each present object, and then each change: `ADDED`, `MODIFIED` or `DELETED`."""
+        path = KINDS[kind].format(namespace=namespace)
+        listed = await self.call("GET", path)
+        for item in listed["items"]:
+            yield "ADDED", item
+        query = {
+            "watch": "true",
+            "allowWatchBookmarks": "true",
+            "resourceVersion": listed["metadata"]["resourceVersion"],
+        }
+        while True:  # The API server ends old and slow watches.
+            async with (await self._send("GET", path, query=query, timeout_seconds=None)).response as response:
+                assert response.status == 200, await response.text()
+                async for line in response.content:
+                    event = json.loads(line)
+                    assert event["type"] != "ERROR", event
+                    query["resourceVersion"] = event["object"]["metadata"]["resourceVersion"]
+                    if event["type"] != "BOOKMARK":
+                        yield event["type"], event["object"]
 
     async def list(self, kind: str, namespace: str) -> "list[Manifest]":
         """All objects of that kind."""

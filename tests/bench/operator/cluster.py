@@ -1,0 +1,33 @@
+"""Prepares a testbed without nodes for thousands of pods."""
+
+from typing import Final
+
+from tests.support.cluster.kubectl import Cluster
+from tools.commands import run
+from tools.environment import Environment
+from tools.project import REPOSITORY
+
+_MANAGER: Final = "kube-controller-manager"
+_MANAGER_OPTIONS: Final = (
+    # The controllers of endpoints are missing, because the API server refuses loopback addresses there.
+    "controllers=deployment,replicaset,disruption,garbagecollector,namespace,serviceaccount",
+    "kube-api-qps=500",  # with the default of 20, the pods of 1,000 stores take many minutes
+    "kube-api-burst=500",
+)
+
+
+def prepare_cluster(environment: Environment) -> None:
+    """Install the CRD, set up the controllers, and stop the scheduler, which would call each pod unschedulable."""
+    assert environment.testbed is not None
+    faults = [
+        ("proc-pause", "kube-scheduler"),
+        *(("proc-option", _MANAGER, option) for option in _MANAGER_OPTIONS),
+        ("proc-stop", _MANAGER),
+        ("proc-start", _MANAGER),
+    ]
+    cluster = Cluster(environment)
+    cluster.kubectl("apply", "--server-side", "--force-conflicts", "--filename", str(REPOSITORY / "crds"))
+    cluster.kubectl("wait", "--for=condition=Established", "crd/sharedlogkvs.sharedlog.dev", "--timeout=30s")
+    cluster.kubectl("get", "sharedlogkvs")  # It repeats its request until the API server has set up its cache.
+    for fault in faults:
+        run(environment.testbed, "fault", *fault)
