@@ -5,15 +5,17 @@ from dataclasses import dataclass, field
 from hypothesis import assume, given, seed, settings
 from hypothesis import strategies as st
 
+from sharedlogkv.api.status import LogStatus, ReplicaStatus, StoreStatus
 from sharedlogkv_operator.core.model.log_progress import (
-    LogReport,
     Progress,
     choose_recorded_progress,
     compare_progress,
     find_writer,
     may_end_early,
+    read_progress,
     recall_progress,
 )
+from tests.support.operator.statuses import build_replica_status, follows, leads
 
 TOPIC = "id-1"
 JUMP = 10**9
@@ -43,9 +45,14 @@ class Log:
                 revision += {"heartbeat": 0, "write": 1}.get(record, JUMP)
                 self.states.append((term, revision, revision if record == "skip" else skipped_to))
 
-    def report(self, position: int, *, is_writer: bool) -> LogReport:
+    def report(self, position: int, *, is_writer: bool) -> ReplicaStatus:
         term, revision, skipped_to = self.states[position]
-        return LogReport(Progress(TOPIC, position, revision, term if is_writer else None), 0, is_writer, skipped_to)
+        return build_replica_status(
+            write_mode="Leaderless" if is_writer and term is None else "Leader",
+            log=LogStatus(id=TOPIC, position=position, lag_seconds=0),
+            leader=leads("a", term) if is_writer and term is not None else follows(None),
+            store=StoreStatus(revision=revision, skipped_to=skipped_to),
+        )
 
 
 @dataclass
@@ -55,7 +62,7 @@ class Operator:
     recorded: Progress | None = None
     seen: Progress | None = None
 
-    def finds_loss(self, reports: list[LogReport]) -> bool:
+    def finds_loss(self, reports: list[ReplicaStatus]) -> bool:
         known, writer = recall_progress(self.recorded, self.seen, topic_id=TOPIC), find_writer(reports)
         self.seen, is_lost = (known, False) if writer is None else compare_progress(known, writer)
         self.recorded = choose_recorded_progress(self.recorded, self.seen)
@@ -97,7 +104,7 @@ def test_a_lost_end_is_noticed_once_however_far_the_next_leader_has_come(first, 
     log.append(["claim", *later])
     leader = log.report(log.end, is_writer=True)
     # A claim at the very offset of the lost claim looks like that claim, once position and revision have caught up.
-    assume(kept != known.term or log.end < known.position or leader.progress.revision < known.revision)
+    assume(kept != known.term or log.end < known.position or read_progress(leader).revision < known.revision)
 
     if operator.finds_loss([leader]):
         assert not operator.finds_loss([leader])

@@ -12,15 +12,15 @@ from typing import Any
 import pytest
 
 from sharedlogkv.api import names
+from sharedlogkv.api.status import OwnershipStatus
 from sharedlogkv.kafka.login import MECHANISMS, AwsIam, Google
-from sharedlogkv_operator.clients.replicas import parse_replica_status
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.access.access_file import Issuer, build_access_file
+from sharedlogkv_operator.core.autoscaler.observation import read_sample
 from sharedlogkv_operator.core.children import manifests
 from sharedlogkv_operator.core.model.pods import read_template_variables
 from sharedlogkv_operator.core.model.resource import StartSource, parse_resource
 from sharedlogkv_operator.core.model.resource import WriteMode as SpecWriteMode
-from sharedlogkv_operator.core.model.topic_owner import OwnershipReport
 from sharedlogkv_replica.config import SETTINGS, Config, parse_config
 from sharedlogkv_replica.core.access.access_policy import CallerLimits, parse_access_policy
 from sharedlogkv_replica.core.control_records import Ownership, Restore, RestorePhase, encode_control_record
@@ -37,6 +37,7 @@ from tests.support.certificates import create_authority
 from tests.support.log.memory import MemoryBroker
 from tests.support.operator.crd import CRD
 from tests.support.operator.objects import build_resource, build_resource_body
+from tests.support.operator.statuses import parse_replica_status
 from tests.support.replica.access import open_guard
 from tests.support.replica.app import build_replica
 from tools.generate.reference.resource import list_words
@@ -234,16 +235,17 @@ def test_the_operator_understands_the_status_that_the_replica_gives() -> None:
     replica.store.apply([(Offset(0), b"key", b"x" * 597, None)])
     replica.store.max_bytes = 1000
     status = parse_replica_status(build_status(replica))
-    assert status.load is not None
-    assert (status.load.position, status.load.served_requests) == (0, 0)
-    assert 0 < status.load.cpu_limit <= 1
-    assert status.size_ratio == 0.9
+    sample = read_sample(status)
+    assert sample is not None
+    assert (sample.position, sample.served_requests) == (0, 0)
+    assert 0 < sample.cpu_limit <= 1
+    assert status.store.size_ratio == 0.9
     assert status.start is not None
-    assert (status.start.source, status.start.phase, status.matches_digest) == ("Log", "Replaying", False)
+    assert (status.start.source, status.start.phase, status.matches_digest) == ("log", "replaying", False)
     document: dict[str, Any] = build_status(replica)
     document["log"]["unavailableSeconds"] += 12
-    assert parse_replica_status(document).log_unavailable_seconds == 12
-    assert (status.is_ready, status.reason, status.lag_seconds) == (False, Reason.STARTING.value, 0.0)
+    assert parse_replica_status(document).log.unavailable_seconds == 12
+    assert (status.ready, status.reason, status.log.lag_seconds) == (False, Reason.STARTING.value, 0.0)
 
 
 @pytest.mark.parametrize("record", [None, Ownership("c/demo/store", "topic-1", "s1")])
@@ -255,7 +257,7 @@ def test_the_operator_understands_the_owner_that_the_replica_reports(record: Own
     if record is not None:
         replica.ownership.apply(record)
     expected = (None, None, None) if record is None else ("c/demo/store", "topic-1", "s1")
-    assert parse_replica_status(build_status(replica)).ownership == OwnershipReport(*expected)
+    assert parse_replica_status(build_status(replica)).ownership == OwnershipStatus(*expected)
 
 
 @pytest.mark.parametrize(
@@ -273,7 +275,7 @@ def test_the_operator_understands_the_restore_that_the_replica_reports(phase, st
     replica.state.has_map = True
     if phase is not None:
         replica.state.apply(Batch(records_from(0, [encode_control_record(Restore(RestorePhase(phase)))]), 1, 0))
-    assert parse_replica_status(build_status(replica)).restore.state.value == state
+    assert parse_replica_status(build_status(replica)).restore.state == state
 
 
 @pytest.mark.parametrize("path", ["/livez", "/readyz", "/status"])

@@ -6,13 +6,13 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final
 
+from sharedlogkv.api.status import ReplicaStatus, find_leader
 from sharedlogkv_operator.clients.kube import KubeClient
-from sharedlogkv_operator.clients.replicas import ReplicaClient, ReplicaStatus
+from sharedlogkv_operator.clients.replicas import ReplicaClient
 from sharedlogkv_operator.core.access.store_secrets import ReplicaLogin
-from sharedlogkv_operator.core.autoscaler.observation import MeasuredStart, Observation, PodObservation
+from sharedlogkv_operator.core.autoscaler.observation import MeasuredStart, Observation, PodObservation, read_sample
 from sharedlogkv_operator.core.children.manifests import build_selector_text
 from sharedlogkv_operator.core.errors import KubeRefused, ReplicaUnreachable
-from sharedlogkv_operator.core.model.leader import find_leader
 from sharedlogkv_operator.core.model.pods import PodView, view_pods
 from sharedlogkv_operator.core.model.resource import Identity, Resource
 from sharedlogkv_operator.core.model.zones import parse_node_zones, prefers_zone
@@ -52,8 +52,7 @@ class LoadObserver:
         login = await read_replica_login(self._kube, identity)
         answers = await asyncio.gather(*(self._read_status(pod, login) for pod in pods))
         statuses = {pod.name: status for pod, status in zip(pods, answers, strict=True) if status is not None}
-        reports = {name: status.leadership for name, status in statuses.items() if status.leadership is not None}
-        leader = find_leader(reports).leader
+        leader = find_leader(statuses)
         now = self._now()
         observed = tuple(
             _observe_pod(pod, statuses.get(pod.name), is_leader=leader is not None and pod.name == leader.name, now=now)
@@ -90,7 +89,7 @@ class LoadObserver:
 
 
 def _observe_pod(pod: PodView, status: ReplicaStatus | None, *, is_leader: bool, now: datetime) -> PodObservation:
-    sample, start = (None, None) if status is None else (status.load, status.start)
+    sample, start = (None, None) if status is None else (read_sample(status), status.start)
     measured = None
     if start is not None and start.is_done:
         # The time of the pod's condition `Ready` can't be used, because it changes with each failure of the probe.

@@ -9,7 +9,6 @@ from datetime import datetime
 
 from msgspec import structs
 
-from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.clients.replicas import ReplicaClient
 from sharedlogkv_operator.core import constants
@@ -100,9 +99,9 @@ class LastCopyStep:
         if accepted != name_damage(binding) or not resource.spec.topic.allow_data_loss or is_hold_requested(resource):
             return outcome
         outcome = replace(outcome, requeue_seconds=SOON_SECONDS)
-        warning = {name for name, report in replicas.maps.items() if Reason.LOG_DAMAGED in report.warnings}
+        warning = replicas.damaged_pods
         heard = [await self._send(resource, pod.ip) for pod in replicas.pods if pod.name in warning and pod.ip]
-        if not all(heard) or not replicas.maps.keys() >= set(binding.last_copy.pods):
+        if not all(heard) or not replicas.statuses.keys() >= set(binding.last_copy.pods):
             return outcome
         event = Event(True, EventReason.TOPIC_LOSS_ACCEPTED.value, f"the damage of topic {binding.name} was accepted")
         finished = tuple({*outcome.finished_annotations, constants.ACCEPT_LOSS_ANNOTATION})

@@ -12,6 +12,7 @@ from typing import Final
 
 from msgspec import structs
 
+from sharedlogkv.api.status import ReplicaStatus
 from sharedlogkv_operator.clients.kafka_pool import KafkaAccess
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.clients.replicas import ReplicaClient
@@ -27,13 +28,13 @@ from sharedlogkv_operator.core.errors import (
 )
 from sharedlogkv_operator.core.model.conditions import TOPIC_USABLE
 from sharedlogkv_operator.core.model.log_progress import (
-    LogReport,
     Progress,
     choose_recorded_progress,
     compare_progress,
     find_writer,
     may_end_early,
     parse_progress,
+    read_progress,
     recall_progress,
 )
 from sharedlogkv_operator.core.model.outcome import Outcome, Replicas
@@ -88,7 +89,7 @@ class LostRevisionsStep:
         if binding is None or replicas is None or resource.spec.write_mode is WriteMode.READ_ONLY:
             return outcome
         memory = self._memories.setdefault((resource.identity.namespace, resource.identity.name), _Memory())
-        reports = {pod: report for pod, report in replicas.logs.items() if report.progress.topic_id == binding.id}
+        reports = {pod: report for pod, report in replicas.logs.items() if report.log.id == binding.id}
         recorded, writer = parse_progress(resource.status), find_writer(reports.values())
         if binding.rescued and recorded is not None and recorded.topic_id != binding.id:
             recorded = None  # The restore skips the revisions of the former topic, and nothing is lost.
@@ -131,9 +132,9 @@ class LostRevisionsStep:
         memory.early_end_since = since if ends_early and not is_confirmed else None
         return is_confirmed
 
-    async def _update_skip(self, resource: Resource, binding: TopicBinding, writer: LogReport) -> TopicBinding:
+    async def _update_skip(self, resource: Resource, binding: TopicBinding, writer: ReplicaStatus) -> TopicBinding:
         """Return the binding without a skip that has happened, and with a due skip for an accepted loss."""
-        if binding.pending_skip is not None and writer.has_skipped(binding.pending_skip):
+        if binding.pending_skip is not None and writer.store.has_skipped(binding.pending_skip):
             binding = structs.replace(binding, pending_skip=None)
         if not binding.skips_after_rollout:
             return binding
@@ -143,7 +144,7 @@ class LostRevisionsStep:
             return binding
         if may_have_old_keys(pods, binding, now=self._now()):
             return binding
-        return add_pending_skip(structs.replace(binding, skips_after_rollout=False), writer.progress.revision)
+        return add_pending_skip(structs.replace(binding, skips_after_rollout=False), read_progress(writer).revision)
 
     async def _request_skip(
         self,
@@ -151,13 +152,13 @@ class LostRevisionsStep:
         outcome: Outcome,
         binding: TopicBinding,
         replicas: Replicas,
-        reports: Mapping[str, LogReport],
+        reports: Mapping[str, ReplicaStatus],
     ) -> Outcome:
         """Tell the replicas of a pending skip, and describe it in the outcome."""
         revision = binding.pending_skip
         if revision is None:
             return outcome
-        able = {pod for pod, report in reports.items() if report.skipped_to is not None}
+        able = {pod for pod, report in reports.items() if report.store.skipped_to is not None}
         if outcome.pause is not None:
             obstacle = "the store is paused"
         elif replicas.wanted == replicas.deployment.replicas == 0:

@@ -1,7 +1,7 @@
 """The step of a pass that observes the pods of a store, and asks its replicas for their status."""
 
 import asyncio
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Final
@@ -10,11 +10,11 @@ from msgspec import structs
 
 from sharedlogkv.api import names
 from sharedlogkv.api.reasons import Reason
+from sharedlogkv.api.status import Leader, ReplicaStatus
 from sharedlogkv_operator.clients.kube import KubeClient
-from sharedlogkv_operator.clients.replicas import ReplicaClient, ReplicaStatus
+from sharedlogkv_operator.clients.replicas import ReplicaClient
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.access.store_secrets import ReplicaLogin, parse_replica_login
-from sharedlogkv_operator.core.backup.restore import merge_reports
 from sharedlogkv_operator.core.children.adoption import is_owned_or_adoptable
 from sharedlogkv_operator.core.children.manifests import (
     build_selector_text,
@@ -26,8 +26,7 @@ from sharedlogkv_operator.core.children.write_mode import parse_template_mode
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable, ReplicaUnreachable
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.model.conditions import Finding
-from sharedlogkv_operator.core.model.features import list_unsupported_fields
-from sharedlogkv_operator.core.model.leader import Leader, find_deletion_costs, find_leader
+from sharedlogkv_operator.core.model.leader import find_deletion_costs
 from sharedlogkv_operator.core.model.outcome import Outcome, Replicas
 from sharedlogkv_operator.core.model.pods import (
     DELETION_COST,
@@ -37,19 +36,15 @@ from sharedlogkv_operator.core.model.pods import (
     read_template_variables,
     view_pods,
 )
-from sharedlogkv_operator.core.model.replica_warnings import OUTAGE_GRACE_SECONDS, MapReport, select_warnings
-from sharedlogkv_operator.core.model.resource import Consistency, Identity, Resource, SecretRole, WriteMode
+from sharedlogkv_operator.core.model.resource import Identity, Resource, SecretRole, WriteMode
 from sharedlogkv_operator.core.model.service import find_service_problem
 from sharedlogkv_operator.core.model.starts import REPLAYING, describe_progress
 from sharedlogkv_operator.core.model.topic_owner import TopicOwner, find_topic_owner
-from sharedlogkv_operator.core.topic.first_offset import has_current_first_offset
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.children import name_owner
 
 MAX_OWNER_LAG_SECONDS: Final = 5
 """A replica with a larger lag may have missed a take-over, for example because it can't reach Kafka."""
-
-_CONSISTENCIES_WITH_LOG: Final = (Consistency.BOUNDED, Consistency.LINEARIZABLE)
 
 
 class ReplicaObserver:
@@ -110,52 +105,24 @@ class ReplicaObserver:
         if resource.binding is not None:  # The pods of a former topic say nothing about this store.
             former = {pod.name for pod in pods if pod.topic_id not in (None, resource.binding.id)}
             statuses = {name: status for name, status in statuses.items() if name not in former}
-        ready = {
-            pod.name: status for pod in pods if pod.is_ready and (status := statuses.get(pod.name)) and status.is_ready
-        }
-        has_etcd_port = constants.ENV_ETCD_PORT in read_template_variables(deployment)
-        leadership = None
-        if write_mode is WriteMode.LEADER:
-            leadership = find_leader({name: s.leadership for name, s in statuses.items() if s.leadership is not None})
+        has_owner = resource.spec.write_mode is not WriteMode.READ_ONLY and resource.binding is not None
+        variables = read_template_variables(deployment)
         return Replicas(
             wanted=count_replicas(resource.spec, deployment),
             deployment=self._templates.view(deployment),
-            troubles=tuple(dict.fromkeys(trouble for trouble, _ in reports if trouble)),
-            lag_seconds=max((status.lag_seconds for status in ready.values()), default=None),
             write_mode=write_mode,
-            log_unavailable_seconds=min((status.log_unavailable_seconds for status in ready.values()), default=0.0),
+            spec=resource.spec,
+            binding=resource.binding,
+            owner=await name_owner(self._kube, identity) if has_owner else None,
             pods=pods,
-            leadership=leadership,
-            foreign_records=max((status.foreign_records for status in statuses.values()), default=0),
-            size_ratio=max((status.size_ratio for status in statuses.values()), default=0.0),
-            awaited_mode=resource.spec.write_mode if write_mode is not resource.spec.write_mode else None,
-            topic_owner=await self._find_topic_owner(resource, statuses.values()),
-            warnings=select_warnings(_collect_warnings(resource, pods, statuses), ready_pods=ready),
-            unready={name: (status.reason, status.message) for name, status in statuses.items() if not status.is_ready},
-            lacks_etcd_api=has_etcd_port and not all(status.has_etcd_api for status in ready.values()),
-            unsupported_fields=list_unsupported_fields(resource.spec, [status.features for status in ready.values()]),
-            restore=merge_reports(status.restore for status in ready.values()),
-            lacks_restore_api=any(status.restore is None for status in ready.values()),
-            logs={name: status.log for name, status in statuses.items() if status.log is not None},
-            starts={name: status.start for name, status in statuses.items() if status.start is not None},
-            maps={
-                name: MapReport(status.has_map or status.is_ready, status.is_last_copy, frozenset(status.warnings))
-                for name, status in statuses.items()
-            },
-            are_writes_stopped=any(status.are_writes_stopped for status in ready.values()),
-            accepts_writes=any("rescue" in each.features and not each.are_writes_stopped for each in ready.values()),
+            statuses=statuses,
+            troubles=tuple(dict.fromkeys(trouble for trouble, _ in reports if trouble)),
             deployment_version=version,
-            refusals=select_warnings({name: _list_refusals(each) for name, each in ready.items()}, ready_pods=ready),
-            are_all_overloaded=bool(ready) and all(Reason.OVERLOADED in each.refusals for each in ready.values()),
             service_problem=service_problem,
-            do_reads_need_log=resource.spec.reads.default_consistency in _CONSISTENCIES_WITH_LOG,
-            lacks_service_certificate=any("serviceCertificate" not in each.features for each in ready.values()),
-            sizes={name: status.size for name, status in statuses.items() if status.size is not None},
-            keys={name: status.encryption for name, status in statuses.items() if status.encryption is not None},
-            lacks_encryption=any("encryption" not in status.features for status in statuses.values()),
-            template_topic_id=read_template_variables(deployment).get(names.ENV_TOPIC_ID),
+            template_topic_id=variables.get(names.ENV_TOPIC_ID),
             template_image=read_image(deployment),
             template_encryption=read_encryption(get_object(deployment, "spec", "template")),
+            has_etcd_port=constants.ENV_ETCD_PORT in variables,
         )
 
     async def read_topic_owner(self, resource: Resource, *, topic_id: str) -> TopicOwner | None:
@@ -175,9 +142,8 @@ class ReplicaObserver:
         if (login := await self.read_login(identity)) is None:
             raise ReplicaUnreachable("the Secrets with the operator's credentials are missing")
         statuses = await asyncio.gather(*(self._read_status(address, login) for address in addresses))
-        current = [status for status in statuses if status is not None and status.lag_seconds <= MAX_OWNER_LAG_SECONDS]
-        reports = [status.ownership for status in current if status.ownership is not None]
-        topic_owner = find_topic_owner(reports, owner=await name_owner(self._kube, identity), topic_id=topic_id)
+        current = [status for status in statuses if status and status.log.lag_seconds <= MAX_OWNER_LAG_SECONDS]
+        topic_owner = find_topic_owner(current, owner=await name_owner(self._kube, identity), topic_id=topic_id)
         if topic_owner is None:
             raise ReplicaUnreachable("no replica has read the owner of the topic yet")
         return topic_owner
@@ -214,14 +180,6 @@ class ReplicaObserver:
             except (KubeUnavailable, KubeRefused) as error:
                 log.warning("a pod's deletion cost was not set", pod=f"{identity.namespace}/{name}", error=str(error))
 
-    async def _find_topic_owner(self, resource: Resource, statuses: Iterable[ReplicaStatus]) -> TopicOwner | None:
-        """Return the topic owner that the replicas report; None if it is unknown or the store is ReadOnly."""
-        reports = [status.ownership for status in statuses if status.ownership is not None]
-        if resource.spec.write_mode is WriteMode.READ_ONLY or resource.binding is None:
-            return None
-        owner = await name_owner(self._kube, resource.identity)
-        return find_topic_owner(reports, owner=owner, topic_id=resource.binding.id)
-
     async def _read_status(self, address: str, login: ReplicaLogin) -> ReplicaStatus | None:
         try:
             return await self._replica_client.read_status(address, login)
@@ -237,24 +195,7 @@ class ReplicaObserver:
         except ReplicaUnreachable as error:
             return ("" if pod.is_ready else str(error)), None
         progress = describe_progress(status.start) if status.reason == REPLAYING else ""
-        return ("" if status.is_ready else f"{status.reason}: {status.message}{progress}"), status
-
-
-def _list_refusals(status: ReplicaStatus) -> Mapping[Reason, str]:
-    if status.log_unavailable_seconds < OUTAGE_GRACE_SECONDS:
-        return status.refusals
-    return {**status.refusals, Reason.LOG_UNAVAILABLE: "it can't reach Kafka, so its data may be old"}
-
-
-def _collect_warnings(
-    resource: Resource, pods: Sequence[PodView], statuses: Mapping[str, ReplicaStatus]
-) -> dict[str, dict[Reason, str]]:
-    """Return the warnings by pod, without those about a loss that was accepted."""
-    warnings = {name: dict(status.warnings) for name, status in statuses.items()}
-    for pod in pods:
-        if resource.binding is None or not has_current_first_offset(pod, resource.binding):
-            warnings.get(pod.name, {}).pop(Reason.BEGINNING_LOST, None)
-    return warnings
+        return ("" if status.ready else f"{status.reason}: {status.message}{progress}"), status
 
 
 async def read_replica_login(kube: KubeClient, identity: Identity) -> ReplicaLogin | None:

@@ -2,14 +2,15 @@
 
 import asyncio
 
-from sharedlogkv_operator.clients.replicas import parse_replica_status
+from sharedlogkv_operator.core.model.replica_warnings import parse_warnings
 from sharedlogkv_replica.core.records import Entry
 from tests.simulation.scenarios.scenario import scenario
 from tests.support.log.memory import Fault
+from tests.support.operator.statuses import parse_replica_status
 
 
 async def refusals(replica):
-    return [reason.value for reason in parse_replica_status(await replica.status()).refusals]
+    return [reason.value for reason in parse_warnings(parse_replica_status(await replica.status()).refusals)]
 
 
 async def put(replica, key="key", size=1, **headers):
@@ -45,7 +46,7 @@ async def test_a_lasting_lack_of_memory_fills_the_store_and_outlasts_a_brief_rel
     usual_bytes, replica.meter.used_bytes = replica.meter.used_bytes, replica.meter.limit_bytes - (100 << 20)
     await asyncio.sleep(22)
     assert (await put(replica), await refusals(replica)) == (507, ["StoreFull"])
-    assert parse_replica_status(await replica.status()).size.is_memory_short
+    assert parse_replica_status(await replica.status()).memory_short
     replica.meter.used_bytes = usual_bytes
     await asyncio.sleep(10)
     assert await refusals(replica) == ["StoreFull"]

@@ -13,8 +13,8 @@ from dataclasses import replace
 from typing import Any
 
 from sharedlogkv.api.reasons import Reason
+from sharedlogkv.api.status import ReplicaStatus
 from sharedlogkv_operator.clients.kafka import KafkaAdmin
-from sharedlogkv_operator.clients.replicas import ReplicaStatus
 from sharedlogkv_operator.core.access.access_file import Issuer
 from sharedlogkv_operator.core.access.store_secrets import ReplicaLogin
 from sharedlogkv_operator.core.autoscaler.balancer import Move

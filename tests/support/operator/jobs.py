@@ -3,10 +3,9 @@
 import copy
 import json
 
-from sharedlogkv_operator.clients.replicas import ReplicaStatus
-from sharedlogkv_operator.core.model.backup_status import RestoreState, RestoreStatus
+from sharedlogkv.api.status import RestoreProgress
 from sharedlogkv_operator.core.model.conditions import format_time
-from sharedlogkv_operator.core.model.leader import LeaderReport
+from tests.support.operator.statuses import build_replica_status, leads
 
 STORAGE = {"url": "s3://bucket/store/", "endpoint": "https://s3.example", "secretRef": {"name": "s3"}}
 BACKUP = {"schedule": "0 * * * *", "timeZone": "Etc/UTC", "timeoutSeconds": 600, "destination": STORAGE}
@@ -89,6 +88,5 @@ def report_restore(world, state, revision=None):
     if "10.0.2.1" not in world.replicas.statuses:
         world.add_pod("store-1-a", ip="10.0.2.1", is_ready=True)
     world.serve()
-    restore = state and RestoreStatus(RestoreState(state), revision)
-    leadership = LeaderReport(True, "store-1-a", 1, "", "")
-    world.replicas.statuses["10.0.2.1"] = ReplicaStatus(True, "Serving", "", 0.0, leadership, restore=restore)
+    restore = state and RestoreProgress(state, revision)
+    world.replicas.statuses["10.0.2.1"] = build_replica_status(leader=leads("store-1-a", 1), restore=restore)

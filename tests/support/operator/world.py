@@ -6,7 +6,9 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from sharedlogkv_operator.clients.replicas import ReplicaStatus
+from msgspec import structs
+
+from sharedlogkv.api.status import OwnershipStatus, ReplicaStatus
 from sharedlogkv_operator.config import Config
 from sharedlogkv_operator.core.access.access_file import Entries
 from sharedlogkv_operator.core.access.store_secrets import parse_entries
@@ -14,13 +16,12 @@ from sharedlogkv_operator.core.children.scaling import ScalingRegistry
 from sharedlogkv_operator.core.children.write_mode import parse_template_mode
 from sharedlogkv_operator.core.model import saved_spec
 from sharedlogkv_operator.core.model.conditions import Condition, ConditionStatus, parse_conditions
-from sharedlogkv_operator.core.model.leader import LeaderReport
-from sharedlogkv_operator.core.model.topic_owner import OwnershipReport
 from sharedlogkv_operator.reconcile.reconciler import Reconciler
 from sharedlogkv_operator.reconcile.schedule import Result
 from sharedlogkv_replica.replication.status import FEATURES
 from tests.support.operator.fakes import FakeKafka, FakeKube, FakeReplicas, Interfere, never
 from tests.support.operator.objects import build_resource_body
+from tests.support.operator.statuses import build_replica_status, leads
 
 Manifest = dict[str, Any]
 
@@ -35,8 +36,7 @@ LEADER, LEADER_IP = "store-0-leader", "10.0.9.1"
 
 def build_leader_status(name: str) -> ReplicaStatus:
     """Return the status of a healthy replica of this release that has won the election."""
-    leadership = LeaderReport(True, name, 1, "")
-    return ReplicaStatus(True, "Serving", "", 0.0, leadership, has_etcd_api=True, features=FEATURES)
+    return build_replica_status(leader=leads(name, 1), apis=("http", "etcd"), features=FEATURES)
 
 
 class World:
@@ -158,8 +158,8 @@ class World:
         """Run one replica, which has read this owner in the log."""
         if "10.0.1.1" not in self.replicas.statuses:
             self.add_pod("store-1-owner", ip="10.0.1.1", is_ready=True)
-        found = OwnershipReport(owner, owner and self.status["topic"]["id"], owner and "s1")
-        self.replicas.statuses["10.0.1.1"] = replace(build_leader_status("store-1-owner"), ownership=found)
+        found = OwnershipStatus(owner, owner and self.status["topic"]["id"], owner and "s1")
+        self.replicas.statuses["10.0.1.1"] = structs.replace(build_leader_status("store-1-owner"), ownership=found)
 
     def annotate(self, annotations: dict[str, str]) -> None:
         """Annotates the resource, as a user would."""

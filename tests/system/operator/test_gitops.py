@@ -8,27 +8,25 @@ import pytest
 
 from sharedlogkv.api.reasons import LOG_WARNINGS, STALLED, Reason
 from sharedlogkv_operator.core.model.conditions import Finding
-from sharedlogkv_operator.core.model.leader import Leader, Leadership
-from sharedlogkv_operator.core.model.outcome import Outcome
-from sharedlogkv_operator.core.model.replica_warnings import ReplicaWarning
+from sharedlogkv_operator.core.model.outcome import Outcome, Replicas
 from sharedlogkv_operator.core.model.resource import WriteMode, parse_resource
 from sharedlogkv_operator.core.status.health import derive_conditions
 from sharedlogkv_operator.core.status.status import build_status
 from tests.support.cluster.kubernetes import KubeApi, build_store
-from tests.support.operator.outcomes import BINDING, BOUND, replicas
+from tests.support.operator.outcomes import BINDING, BOUND, in_mode, replicas, reporting
+from tests.support.operator.statuses import follows, leads
 from tests.system.operator.gitops import compute_health
 
-ELECTED = Leadership(Leader("store-1", 7), is_reported=True, refusal="")
-NO_LEADER = replace(ELECTED, leader=None)
+NO_LEADER = follows(None)
 
 
-def observed(**changes: Any) -> Outcome:
-    healthy = replace(replicas(), write_mode=WriteMode.LEADER, leadership=ELECTED)
-    return Outcome(BOUND, BINDING, replicas=replace(healthy, **changes), wants_leader=True)
+def observed(found: Replicas | None = None, **fields: Any) -> Outcome:
+    found = reporting(found or replicas(), **({"leader": leads("store-1")} | fields))
+    return Outcome(BOUND, BINDING, replicas=found, wants_leader=True)
 
 
 def warned(reason: Reason) -> Outcome:
-    return observed(warnings=(ReplicaWarning("store-2", reason, "the remedy"),))
+    return observed(warnings={reason: "the remedy"})
 
 
 def stopped_by(reason: Reason) -> Outcome:
@@ -38,16 +36,16 @@ def stopped_by(reason: Reason) -> Outcome:
 OUTCOMES = {
     ("Current", "Healthy"): [observed(size_ratio=0.9), observed(foreign_records=1), *map(warned, LOG_WARNINGS)],
     ("InProgress", "Progressing"): [
-        observed(leadership=NO_LEADER),
-        observed(awaited_mode=WriteMode.LEADERLESS),
-        observed(deployment=replicas(updated=1).deployment),
-        observed(wanted=2),
+        observed(leader=NO_LEADER),
+        replace(observed(), replicas=in_mode(observed().replicas, WriteMode.LEADER, awaited=WriteMode.LEADERLESS)),
+        observed(replicas(updated=1)),
+        observed(replace(replicas(), wanted=2)),
         *map(stopped_by, (Reason.KUBE_UNAVAILABLE, Reason.TOPIC_ABSENT, Reason.CHILD_TERMINATING)),
     ],
     ("InProgress", "Degraded"): [
         warned(Reason.LEADER_UNREACHABLE),
-        observed(refusals=(ReplicaWarning("store-2", Reason.WRITES_FAILING, "the cause"),)),
-        observed(leadership=NO_LEADER, log_unavailable_seconds=60),
+        observed(refusals={Reason.WRITES_FAILING: "the cause"}),
+        observed(leader=NO_LEADER, log_unavailable_seconds=60),
     ],
     ("Failed", "Degraded"): [*map(stopped_by, STALLED)],
 }

@@ -2,14 +2,13 @@
 
 from typing import Any
 
-from sharedlogkv_operator.clients.replicas import ReplicaStatus
+from sharedlogkv.api.status import LoadStatus, LogStatus
 from sharedlogkv_operator.core.autoscaler.model import IDLE_CPU
-from sharedlogkv_operator.core.autoscaler.observation import Sample
-from sharedlogkv_operator.core.model.leader import LeaderReport
 from sharedlogkv_operator.manager.autoscaling import AutoscalingLoop
 from sharedlogkv_operator.metrics import Metrics
 from sharedlogkv_operator.reconcile.report import Reporter
 from tests.support.operator.objects import build_autoscaling
+from tests.support.operator.statuses import build_replica_status, view_election
 from tests.support.operator.world import World
 
 Manifest = dict[str, Any]
@@ -102,11 +101,8 @@ class ScaledWorld(World):
         applied, served, uptime = self.work.get(name, [0.0, 0.0, 0.0])
         applied, served, uptime = applied + self.appended * SECONDS, served + share * SECONDS, uptime + SECONDS
         self.work[name] = [applied, served, uptime]
-        load = Sample(
+        load = LoadStatus(
             uptime_seconds=uptime,
-            position=int(self.end),
-            end=int(self.end),
-            lag_seconds=0.0,
             apply_cpu_seconds=applied * 100e-6,
             applied_records=int(applied),
             applied_bytes=int(applied) * 100,
@@ -117,8 +113,8 @@ class ScaledWorld(World):
             connections=20 if share else 0,
             unresumable_streams=self.unresumable_streams,
         )
-        report = LeaderReport(is_leader=name == self.leader, name=self.leader or None, term=1, refusal="")
-        status = ReplicaStatus(True, "Serving", "serving", 0.0, leadership=report, load=load)
+        log = LogStatus(position=int(self.end), end=int(self.end), lag_seconds=0.0)
+        status = build_replica_status(leader=view_election(name, self.leader or None, 1), log=log, load=load)
         if name in self.unreachable:
             self.replicas.statuses.pop(ip, None)
         else:

@@ -4,59 +4,25 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Final, TypeVar
 
+from msgspec import structs
 
-@dataclass(frozen=True, slots=True)
-class Sample:
-    """The counters that one replica reports. They start at 0 with the process.
+from sharedlogkv.api.status import LoadStatus, ReplicaStatus
 
-    Replicas before 0.4.0 lack the attributes with a default.
 
-    Attributes:
-        uptime_seconds: the age of the process, by its own monotonic clock.
-        position: the next offset to apply.
-        end: the log's end offset, as the replica last saw it.
-        lag_seconds: the age of the oldest unapplied record, or 0.
-        apply_cpu_seconds: CPU spent on fetching and applying records.
-        applied_records: records applied.
-        applied_bytes: the size of their keys and values.
-        serve_cpu_seconds: CPU spent on reads and watches.
-        served_requests: requests served.
-        shed_requests: requests rejected because of overload.
-        cpu_limit: CPUs that the replica can use: its container's limit, and at most 1.
-        write_cpu_seconds: CPU spent on the writes of clients, and on leading.
-        cpu_wait_seconds: time in which the replica had work, but got no CPU.
-        served_writes: the writes among `served_requests`.
-        connections: connections open now.
-        refused_connections: connections refused for lack of room.
-        occupancy: the used share of the room for connections or for watches.
-        user_occupancy: the largest share of its own limit of connections that a user has open.
-        heaviest_share: the share of the recent work that the busiest connection has caused.
-        pinned_share: the share of the recent work that can't move to another replica, such as etcd's watches.
-        unresumable_streams: connections with a watch or another long call that the client is not known to resume. None
-            before 0.5.0.
-    """
+class Sample(LoadStatus, frozen=True, kw_only=True):
+    """The counters that one replica reports, with its place in the log at the same moment."""
 
-    uptime_seconds: float
     position: int
     end: int
     lag_seconds: float
-    apply_cpu_seconds: float
-    applied_records: int
-    applied_bytes: int
-    serve_cpu_seconds: float
-    served_requests: int
-    shed_requests: int
-    cpu_limit: float
-    write_cpu_seconds: float = 0.0
-    cpu_wait_seconds: float = 0.0
-    served_writes: int = 0
-    connections: int = 0
-    refused_connections: int = 0
-    occupancy: float = 0.0
-    user_occupancy: float = 0.0
-    heaviest_share: float = 0.0
-    pinned_share: float = 0.0
-    unresumable_streams: int | None = None
+
+
+def read_sample(status: ReplicaStatus) -> Sample | None:
+    """Return the sample in a replica's status; None if it reports no load."""
+    if status.load is None:
+        return None
+    counters = structs.asdict(status.load) | {"cpu_limit": max(status.load.cpu_limit, MIN_CPU)}
+    return Sample(position=status.log.position, end=status.log.end, lag_seconds=status.log.lag_seconds, **counters)
 
 
 @dataclass(frozen=True, slots=True)

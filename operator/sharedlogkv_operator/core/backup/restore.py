@@ -7,7 +7,6 @@ The kubelet repeats a failed command, with a back-off of up to five minutes. A c
 A restore that a user begins in a serving store gets no Job, because the Job would replace the user's data.
 """
 
-from collections.abc import Iterable
 from datetime import datetime
 from enum import Enum
 from typing import Final
@@ -49,11 +48,6 @@ class JobAction(Enum):
     CREATE = "create"
     DELETE = "delete"
     REPLACE = "replace"
-
-
-def merge_reports(reports: Iterable[RestoreStatus | None]) -> RestoreStatus | None:
-    """Return the first reported state in the order of `RestoreState`; None if no replica reports a state."""
-    return min(filter(None, reports), key=lambda report: list(RestoreState).index(report.state), default=None)
 
 
 def update_restore_status(

@@ -102,7 +102,7 @@ def observe_memory(resource: Resource, replicas: Replicas | None) -> StoreMemory
     memory = replace(memory, pods=tuple(_observe_pod(pod, replicas, base) for pod in replicas.pods))
     return replace(
         memory,
-        size_bytes=_read_size(memory, replicas),
+        size_bytes=_read_size(replicas),
         obstacle=_find_obstacle(memory, replicas),
         is_spec_new=replicas.deployment.labels.get(GENERATION_LABEL) != str(resource.identity.generation),
     )
@@ -113,12 +113,12 @@ def _read_limit(pod: PodView) -> int | None:
 
 
 def _observe_pod(pod: PodView, replicas: Replicas, base_bytes: int) -> PodMemory:
-    limit, size = _read_limit(pod) or base_bytes, replicas.sizes.get(pod.name)
+    limit, status = _read_limit(pod) or base_bytes, replicas.statuses.get(pod.name)
     reason, message = replicas.unready.get(pod.name, ("", ""))
     if reason == Reason.MEMORY_TOO_LOW.value or (pod.was_oom_killed and not pod.is_ready):
         needed = max(limit + 1, _read_amount(_NEEDED_LIMIT, message))
         return PodMemory(limit, is_ready=False, is_starved=True, needed_bytes=needed)
-    is_short = pod.is_ready and size is not None and size.is_memory_short
+    is_short = pod.is_ready and status is not None and status.memory_short
     return PodMemory(limit, pod.is_ready, needed_bytes=limit + 1 if is_short else 0)
 
 
@@ -126,13 +126,10 @@ def _read_amount(pattern: re.Pattern[str], message: str) -> int:
     return int(found[1]) * MEBIBYTE if (found := pattern.search(message)) else 0
 
 
-def _read_size(memory: StoreMemory, replicas: Replicas) -> int | None:
+def _read_size(replicas: Replicas) -> int | None:
     """Return the size of the store. A replica that is loading has only a part of the data, so it does not count."""
-    serving = replicas.maps.keys() - replicas.unready.keys()
-    if sizes := [report.size_bytes for name, report in replicas.sizes.items() if name in serving]:
+    if sizes := [status.store.size_bytes for status in replicas.statuses.values() if status.ready]:
         return max(sizes)
-    if limits := [_read_limit(pod) or memory.base_bytes for pod in replicas.pods if pod.name in serving]:
-        return round(replicas.size_ratio * (memory.max_bytes or min(limits) // 2))
     return max((_read_amount(_STORE_SIZE, message) for _, message in replicas.unready.values()), default=0) or None
 
 

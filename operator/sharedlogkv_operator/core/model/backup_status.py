@@ -1,11 +1,12 @@
 """The parts of the status that describe backups and a restore. They outlive the Jobs from which they come."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from datetime import datetime
 from enum import Enum
 
 import msgspec
 
+from sharedlogkv.api.status import RestoreProgress
 from sharedlogkv_operator.core.json_fields import ApiStruct, JsonObject, get_object
 
 
@@ -83,6 +84,19 @@ class RestoreStatus(ApiStruct, frozen=True):
     def is_pending(self) -> bool:
         """True while the replicas refuse clients."""
         return self.state in (RestoreState.AWAITED, RestoreState.RUNNING)
+
+
+def merge_reports(reports: Iterable[RestoreProgress | None]) -> RestoreStatus | None:
+    """Return the first reported state in the order of `RestoreState`; None if no replica reports a state."""
+    statuses = (_parse_report(report) for report in reports if report is not None)
+    return min(statuses, key=lambda status: list(RestoreState).index(status.state), default=None)
+
+
+def _parse_report(report: RestoreProgress) -> RestoreStatus:
+    # An unknown state of a newer replica must not count as complete.
+    state = next((state for state in RestoreState if state.value == report.state), RestoreState.RUNNING)
+    has_begun = state in (RestoreState.RUNNING, RestoreState.FINISHED)
+    return RestoreStatus(state, report.backup_revision if has_begun else None)
 
 
 def parse_backup_status(status: JsonObject) -> BackupStatus:

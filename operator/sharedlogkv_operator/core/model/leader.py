@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from sharedlogkv.api.status import Leader, ReplicaStatus, find_leader
 from sharedlogkv_operator.core.model.pods import PodView
 
 LEADER_COST: Final = "1000"
@@ -15,35 +16,6 @@ LEADER_COST: Final = "1000"
 The cost only decides between pods of one ReplicaSet with the same readiness.
 Source: Kubernetes, "ReplicaSet", section "Pod deletion cost".
 """
-
-
-@dataclass(frozen=True, slots=True)
-class LeaderReport:
-    """One replica's view of the election.
-
-    Attributes:
-        is_leader: True if this replica leads and its lease is valid.
-        name: name of the leader; None if the replica knows no leader.
-        term: term of the leader; None if the replica knows no leader.
-        refusal: the error with which Kafka refused this replica as a leader; empty if there is none.
-        claim_failure: the error of this replica's last failed claim; empty if there is none.
-        has_zone: True if this replica reports a zone.
-    """
-
-    is_leader: bool
-    name: str | None
-    term: int | None
-    refusal: str
-    claim_failure: str = ""
-    has_zone: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class Leader:
-    """The replica that leads: the name of its pod, and its term."""
-
-    name: str
-    term: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,23 +37,15 @@ class Leadership:
     follows_zone: bool = False
 
 
-def find_leader(reports: Mapping[str, LeaderReport]) -> Leadership:
-    """Combine the reports, which are given by pod name.
-
-    If the leader has answered, only its own report counts. Otherwise its followers' reports count.
-    The highest term wins, because a former leader may not have noticed its successor yet.
-    """
-    claims = [
-        Leader(pod if report.is_leader else report.name, report.term)
-        for pod, report in reports.items()
-        if report.name is not None and report.term is not None and (report.is_leader or report.name not in reports)
-    ]
+def find_leadership(statuses: Mapping[str, ReplicaStatus]) -> Leadership:
+    """Combine the replicas' views of the election. `statuses` are given by pod name."""
+    views = [status.leader for status in statuses.values() if status.leader.role]
     return Leadership(
-        leader=max(claims, key=lambda leader: leader.term, default=None),
-        is_reported=bool(reports),
-        refusal=next((report.refusal for report in reports.values() if report.refusal), ""),
-        claim_failure=next((report.claim_failure for report in reports.values() if report.claim_failure), ""),
-        follows_zone=any(report.has_zone for report in reports.values()),
+        leader=find_leader(statuses),
+        is_reported=bool(views),
+        refusal=next((view.refusal for view in views if view.refusal), ""),
+        claim_failure=next((view.claim_failure for view in views if view.claim_failure), ""),
+        follows_zone=any(view.zone for view in views),
     )
 
 

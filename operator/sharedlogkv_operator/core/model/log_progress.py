@@ -18,10 +18,10 @@ when the end counts.
 """
 
 from collections.abc import Collection
-from dataclasses import dataclass
 
 import msgspec
 
+from sharedlogkv.api.status import ReplicaStatus
 from sharedlogkv_operator.core.json_fields import ApiStruct, JsonObject
 
 
@@ -34,25 +34,12 @@ class Progress(ApiStruct, frozen=True):
     term: int | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class LogReport:
-    """The place of one replica in its log. All values are of one moment.
-
-    Attributes:
-        progress: the point that the replica's map has reached. It has a term only if the replica leads.
-        end: the end of the log, as the replica last heard it.
-        is_writer: True for a serving replica that leads with a valid lease, or that writes without a leader.
-        skipped_to: the revision after the last skip, or 0. None if the replica's version can't skip revisions.
-    """
-
-    progress: Progress
-    end: int
-    is_writer: bool
-    skipped_to: int | None
-
-    def has_skipped(self, revision: int) -> bool:
-        """Return True if the log has a skip to above `revision`."""
-        return (self.skipped_to or 0) > revision
+def read_progress(status: ReplicaStatus) -> Progress:
+    """Return the point that a replica's map has reached. It has a term only if the replica leads."""
+    # Without a leader, a skip may be above the revision: the replicas do not fill a very large gap.
+    revision = max(status.store.revision or 0, status.store.skipped_to or 0)
+    term = status.leader.term if status.leader.is_leading else None
+    return Progress(status.log.id or "", status.log.position, revision, term)
 
 
 def parse_progress(status: JsonObject) -> Progress | None:
@@ -81,30 +68,31 @@ def choose_recorded_progress(recorded: Progress | None, seen: Progress) -> Progr
     return recorded if _differs_only_in_position(recorded, seen) and seen.position >= recorded.position else seen
 
 
-def find_writer(reports: Collection[LogReport]) -> LogReport | None:
+def find_writer(reports: Collection[ReplicaStatus]) -> ReplicaStatus | None:
     """Return the report that shows the present log. Return None if no replica writes, or if two replicas lead."""
     writers = [report for report in reports if report.is_writer]
-    if sum(report.progress.term is not None for report in writers) > 1:
+    if sum(report.leader.is_leading for report in writers) > 1:
         return None
-    return max(writers, key=lambda report: report.progress.position, default=None)
+    return max(writers, key=lambda report: report.log.position, default=None)
 
 
-def compare_progress(known: Progress, writer: LogReport) -> tuple[Progress, bool]:
+def compare_progress(known: Progress, writer: ReplicaStatus) -> tuple[Progress, bool]:
     """Return the point to remember from now on, and True if the log has lost `known` without a skip after it."""
-    if writer.has_skipped(known.revision):
-        return writer.progress, False
-    if _contradicts(known, writer.progress):
-        return writer.progress, True
-    return writer.progress if writer.progress.position >= known.position else known, False
+    seen = read_progress(writer)
+    if writer.store.has_skipped(known.revision):
+        return seen, False
+    if _contradicts(known, seen):
+        return seen, True
+    return seen if seen.position >= known.position else known, False
 
 
-def may_end_early(known: Progress, reports: Collection[LogReport], *, is_replica_silent: bool) -> bool:
+def may_end_early(known: Progress, reports: Collection[ReplicaStatus], *, is_replica_silent: bool) -> bool:
     """Return True if an end below `known` would mean a loss that no replica handles.
 
     A replica that has reached the position notices a loss itself. A ready replica that does not answer may be there.
     """
     is_refuted = any(
-        max(report.progress.position, report.end) >= known.position or report.has_skipped(known.revision)
+        max(report.log.position, report.log.end) >= known.position or report.store.has_skipped(known.revision)
         for report in reports
     )
     return known.position > 0 and not is_refuted and not is_replica_silent

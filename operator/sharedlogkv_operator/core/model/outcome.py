@@ -3,20 +3,27 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from sharedlogkv.api.names import Feature
+from sharedlogkv.api.reasons import Reason
+from sharedlogkv.api.status import KeysStatus, MapStatus, ReplicaStatus, StartStatus, StoreStatus
 from sharedlogkv_operator.core.json_fields import JsonObject
-from sharedlogkv_operator.core.model.backup_status import BackupStatus, RestoreStatus
+from sharedlogkv_operator.core.model.backup_status import BackupStatus, RestoreStatus, merge_reports
 from sharedlogkv_operator.core.model.client_trust import ClientTrust
 from sharedlogkv_operator.core.model.conditions import Finding
-from sharedlogkv_operator.core.model.encryption import EncryptionSpec, KeyReport
-from sharedlogkv_operator.core.model.leader import Leadership
-from sharedlogkv_operator.core.model.log_progress import LogReport, Progress
-from sharedlogkv_operator.core.model.pods import DeploymentView, PodView
-from sharedlogkv_operator.core.model.replica_warnings import MapReport, ReplicaWarning
+from sharedlogkv_operator.core.model.encryption import EncryptionSpec
+from sharedlogkv_operator.core.model.features import list_unsupported_fields
+from sharedlogkv_operator.core.model.leader import Leadership, find_leadership
+from sharedlogkv_operator.core.model.log_progress import Progress
+from sharedlogkv_operator.core.model.pods import DeploymentView, PodView, has_current_first_offset
+from sharedlogkv_operator.core.model.replica_warnings import (
+    ReplicaWarning,
+    parse_refusals,
+    parse_warnings,
+    select_warnings,
+)
 from sharedlogkv_operator.core.model.rescue import RescueStatus
-from sharedlogkv_operator.core.model.resource import TopicBinding, WriteMode
-from sharedlogkv_operator.core.model.size_report import SizeReport
-from sharedlogkv_operator.core.model.starts import Start
-from sharedlogkv_operator.core.model.topic_owner import TopicOwner
+from sharedlogkv_operator.core.model.resource import Consistency, Spec, TopicBinding, WriteMode
+from sharedlogkv_operator.core.model.topic_owner import TopicOwner, find_topic_owner
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,81 +37,185 @@ class Event:
 
 @dataclass(frozen=True, slots=True)
 class Replicas:
-    """The observed state of a store's replicas.
+    """The observed state of a store's replicas. The properties derive all that follows from `statuses`.
 
     Attributes:
         wanted: desired number of replicas.
         deployment: the status of the Deployment.
-        troubles: the distinct causes for which replicas are not ready.
-        lag_seconds: the largest lag of a ready replica; None if no ready replica has answered.
         write_mode: the write mode in the Deployment's pod template.
+        spec, binding: those of the resource at the time of the observation.
+        owner: the resource's name as a topic owner; None if the store is ReadOnly or not bound.
         pods: the pods that are not terminating.
-        leadership: None if the write mode has no leader.
-        foreign_records: number of records that no leader wrote.
-        size_ratio: size of the store divided by its limit, at the fullest replica.
-        log_unavailable_seconds: time for which no ready replica has reached Kafka.
-        awaited_mode: the write mode in the spec, if the Deployment does not have it yet.
-        topic_owner: None if no replica has read the owner yet, or if the replicas do not write.
-        warnings: problems that replicas report, the gravest first.
-        unready: the reason and the message of each replica that has said that it is not ready, by pod.
-        lacks_etcd_api: True if the pod template has the etcd port, and a ready replica is too old to open it.
-        unsupported_fields: the fields of the spec that a ready replica is too old for.
-        restore: the progress of a restore; None if no ready replica reports it.
-        lacks_restore_api: True if a ready replica is too old to wait for a restore.
-        logs: the place of each replica in its log, by pod.
-        starts: the latest start of each replica that has reported it, by pod.
-        maps: the report of each replica that has answered, by pod.
-        are_writes_stopped: True if a ready replica refuses writes for a rescue.
-        accepts_writes: True if a ready replica could stop its writes, and has not.
+        statuses: the `/status` of each replica that has answered, by pod. Pods of a former topic are left out.
+        troubles: the distinct causes for which replicas are not ready.
         deployment_version: the resource version of the observed Deployment.
-        refusals: the causes for which ready replicas keep refusing requests, the gravest first.
-        are_all_overloaded: True if each ready replica that has answered refuses reads or connections.
         service_problem: why the Service does not lead clients to the replicas; empty if it does.
-        do_reads_need_log: True if a read with the default consistency fails without Kafka.
-        lacks_service_certificate: True if a ready replica is too old to serve a second certificate.
-        sizes: the report of each replica that has answered, by pod.
-        keys: the report of each replica that has answered and has a folder of keys, by pod.
-        lacks_encryption: True if a replica is too old for an encrypted topic.
         template_topic_id: the topic in the Deployment's pod template.
         template_image: the replicas' image in this template.
         template_encryption: the Secret and the key in this template; None if it has none.
+        has_etcd_port: True if this template has the etcd port.
     """
 
     wanted: int
     deployment: DeploymentView
-    troubles: tuple[str, ...]
-    lag_seconds: float | None
     write_mode: WriteMode
+    spec: Spec
+    binding: TopicBinding | None = None
+    owner: str | None = None
     pods: tuple[PodView, ...] = ()
-    leadership: Leadership | None = None
-    foreign_records: int = 0
-    size_ratio: float = 0.0
-    log_unavailable_seconds: float = 0.0
-    awaited_mode: WriteMode | None = None
-    topic_owner: TopicOwner | None = None
-    warnings: tuple[ReplicaWarning, ...] = ()
-    unready: Mapping[str, tuple[str, str]] = field(default_factory=dict)
-    lacks_etcd_api: bool = False
-    unsupported_fields: tuple[str, ...] = ()
-    restore: RestoreStatus | None = None
-    lacks_restore_api: bool = False
-    logs: Mapping[str, LogReport] = field(default_factory=dict)
-    starts: Mapping[str, Start] = field(default_factory=dict)
-    maps: Mapping[str, MapReport] = field(default_factory=dict)
-    are_writes_stopped: bool = False
-    accepts_writes: bool = False
+    statuses: Mapping[str, ReplicaStatus] = field(default_factory=dict)
+    troubles: tuple[str, ...] = ()
     deployment_version: str = ""
-    refusals: tuple[ReplicaWarning, ...] = ()
-    are_all_overloaded: bool = False
     service_problem: str = ""
-    do_reads_need_log: bool = False
-    lacks_service_certificate: bool = False
-    sizes: Mapping[str, SizeReport] = field(default_factory=dict)
-    keys: Mapping[str, KeyReport] = field(default_factory=dict)
-    lacks_encryption: bool = False
     template_topic_id: str | None = None
     template_image: str | None = None
     template_encryption: EncryptionSpec | None = None
+    has_etcd_port: bool = False
+
+    @property
+    def ready(self) -> dict[str, ReplicaStatus]:
+        """The statuses of the replicas that Kubernetes and the replica itself call ready, by pod."""
+        ready_pods = {pod.name for pod in self.pods if pod.is_ready}
+        return {pod: status for pod, status in self.statuses.items() if status.ready and pod in ready_pods}
+
+    @property
+    def unready(self) -> dict[str, tuple[str, str]]:
+        """The reason and the message of each replica that has said that it is not ready, by pod."""
+        return {pod: (status.reason, status.message) for pod, status in self.statuses.items() if not status.ready}
+
+    @property
+    def awaited_mode(self) -> WriteMode | None:
+        """The write mode in the spec, if the Deployment does not have it yet."""
+        return None if self.write_mode is self.spec.write_mode else self.spec.write_mode
+
+    @property
+    def do_reads_need_log(self) -> bool:
+        """True if a read with the default consistency fails without Kafka."""
+        return self.spec.reads.default_consistency in (Consistency.BOUNDED, Consistency.LINEARIZABLE)
+
+    @property
+    def leadership(self) -> Leadership | None:
+        """The result of the election; None if the write mode has no leader."""
+        return find_leadership(self.statuses) if self.write_mode is WriteMode.LEADER else None
+
+    @property
+    def topic_owner(self) -> TopicOwner | None:
+        """The owner of the topic; None if no replica has read it yet, or if the replicas do not write."""
+        if self.owner is None or self.binding is None:
+            return None
+        return find_topic_owner(self.statuses.values(), owner=self.owner, topic_id=self.binding.id)
+
+    @property
+    def lag_seconds(self) -> float | None:
+        """The largest lag of a ready replica; None if no ready replica has answered."""
+        return max((status.log.lag_seconds for status in self.ready.values()), default=None)
+
+    @property
+    def log_unavailable_seconds(self) -> float:
+        """The time for which no ready replica has reached Kafka."""
+        return min((status.log.unavailable_seconds for status in self.ready.values()), default=0.0)
+
+    @property
+    def foreign_records(self) -> int:
+        """The number of records that no leader wrote."""
+        return max((status.foreign_records for status in self.statuses.values()), default=0)
+
+    @property
+    def size_ratio(self) -> float:
+        """The size of the store divided by its limit, at the fullest replica."""
+        return max((status.store.size_ratio for status in self.statuses.values()), default=0.0)
+
+    @property
+    def warnings(self) -> tuple[ReplicaWarning, ...]:
+        """The problems that replicas report, the gravest first. A loss that was accepted is left out."""
+        messages = {pod: parse_warnings(status.warnings) for pod, status in self.statuses.items() if status.warnings}
+        for pod in self.pods:
+            if self.binding is None or not has_current_first_offset(pod, self.binding):
+                messages.get(pod.name, {}).pop(Reason.BEGINNING_LOST, None)
+        return select_warnings(messages, ready_pods=self.ready)
+
+    @property
+    def damaged_pods(self) -> set[str]:
+        """The pods that warn of `LogDamaged`."""
+        return {pod for pod, status in self.statuses.items() if Reason.LOG_DAMAGED in parse_warnings(status.warnings)}
+
+    @property
+    def refusals(self) -> tuple[ReplicaWarning, ...]:
+        """The causes for which ready replicas keep refusing requests, the gravest first."""
+        messages = {pod: parse_refusals(status) for pod, status in self.ready.items()}
+        return select_warnings(messages, ready_pods=messages)
+
+    @property
+    def are_all_overloaded(self) -> bool:
+        """True if each ready replica that has answered refuses reads or connections."""
+        return bool(self.ready) and all(Reason.OVERLOADED in parse_refusals(each) for each in self.ready.values())
+
+    @property
+    def restore(self) -> RestoreStatus | None:
+        """The progress of a restore; None if no ready replica reports it."""
+        return merge_reports(status.restore for status in self.ready.values())
+
+    @property
+    def are_writes_stopped(self) -> bool:
+        """True if a ready replica refuses writes for a rescue."""
+        return any(status.are_writes_stopped for status in self.ready.values())
+
+    @property
+    def accepts_writes(self) -> bool:
+        """True if a ready replica could stop its writes, and has not."""
+        return any(
+            Feature.RESCUE in status.features and not status.are_writes_stopped for status in self.ready.values()
+        )
+
+    @property
+    def unsupported_fields(self) -> tuple[str, ...]:
+        """The fields of the spec that a ready replica is too old for."""
+        return list_unsupported_fields(self.spec, [status.features for status in self.ready.values()])
+
+    @property
+    def lacks_etcd_api(self) -> bool:
+        """True if the pod template has the etcd port, and a ready replica is too old to open it."""
+        return self.has_etcd_port and any("etcd" not in status.apis for status in self.ready.values())
+
+    @property
+    def lacks_restore_api(self) -> bool:
+        """True if a ready replica is too old to wait for a restore."""
+        return any(status.restore is None for status in self.ready.values())
+
+    @property
+    def lacks_service_certificate(self) -> bool:
+        """True if a ready replica is too old to serve a second certificate."""
+        return any(Feature.SERVICE_CERTIFICATE not in status.features for status in self.ready.values())
+
+    @property
+    def lacks_encryption(self) -> bool:
+        """True if a replica is too old for an encrypted topic."""
+        return any(Feature.ENCRYPTION not in status.features for status in self.statuses.values())
+
+    @property
+    def logs(self) -> dict[str, ReplicaStatus]:
+        """The statuses of the replicas that have opened their log, by pod."""
+        return {pod: status for pod, status in self.statuses.items() if status.log.id is not None}
+
+    @property
+    def maps(self) -> dict[str, MapStatus]:
+        """The state of each map, by pod. A ready replica of an earlier release has a map without reporting it."""
+        return {pod: each.map or MapStatus() for pod, each in self.statuses.items() if each.map or each.ready}
+
+    @property
+    def sizes(self) -> dict[str, StoreStatus]:
+        """The size of the store at each replica, by pod."""
+        return {pod: status.store for pod, status in self.statuses.items()}
+
+    @property
+    def starts(self) -> dict[str, StartStatus]:
+        """The latest start of each replica that has reported it, by pod."""
+        return {pod: status.start for pod, status in self.statuses.items() if status.start is not None}
+
+    @property
+    def keys(self) -> dict[str, KeysStatus]:
+        """The keys of each replica that has a folder of keys, by pod."""
+        return {pod: status.encryption for pod, status in self.statuses.items() if status.encryption}
 
 
 @dataclass(frozen=True, slots=True)

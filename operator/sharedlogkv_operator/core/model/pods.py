@@ -13,6 +13,7 @@ from sharedlogkv.api import names
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
 from sharedlogkv_operator.core.model.encryption import EncryptionSpec
+from sharedlogkv_operator.core.model.resource import TopicBinding
 from sharedlogkv_operator.core.text import shorten
 
 _INVALID_SETTINGS_STATUS: Final = 2
@@ -161,6 +162,11 @@ def find_address(pod: JsonObject) -> str | None:
     containers = get_objects(status, "containerStatuses")
     is_running = any("running" in get_object(container, "state") for container in containers)
     return str(status["podIP"]) if status.get("podIP") and is_running else None
+
+
+def has_current_first_offset(pod: PodView, binding: TopicBinding) -> bool:
+    """Return True if the pod's warning `BeginningLost` counts. An older pod also warns of an accepted loss."""
+    return (pod.topic_id, pod.first_offset) == (binding.id, binding.first_offset or 0)
 
 
 def view_pods(pods: Sequence[JsonObject], *, deployment_name: str) -> tuple[PodView, ...]:

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from sharedlogkv.api.reasons import BY_RANK, Reason
+from sharedlogkv.api.status import ReplicaStatus, ReportedProblem
 
 OUTAGE_GRACE_SECONDS: Final = 10
 """A shorter time without a leader or without Kafka does not count as an outage.
@@ -25,22 +26,21 @@ class ReplicaWarning:
         return f"pod {self.pod} reports {self.reason.value}: {self.message}"
 
 
-@dataclass(frozen=True, slots=True)
-class MapReport:
-    """A replica's report about its map. `is_last_copy` is True if it may have data that the log can't give back."""
-
-    has_map: bool
-    is_last_copy: bool
-    warnings: frozenset[Reason]
-
-
-def parse_warnings(reported: Iterable[tuple[str, str]]) -> dict[Reason, str]:
+def parse_warnings(reported: Iterable[ReportedProblem]) -> dict[Reason, str]:
     """Return the messages by reason. The reasons of a newer replica go into the message of `UnknownWarning`."""
-    messages = dict(reported)
+    messages = {problem.reason: problem.message for problem in reported}
     warnings = {reason: messages.pop(reason) for reason in BY_RANK if reason in messages}
     if messages:
         warnings[Reason.UNKNOWN_WARNING] = "; ".join(f"{name}: {text}" for name, text in sorted(messages.items()))
     return warnings
+
+
+def parse_refusals(status: ReplicaStatus) -> dict[Reason, str]:
+    """Return the messages of a replica's refusals by reason. A lasting outage of Kafka is one of them."""
+    refusals = parse_warnings(status.refusals)
+    if status.log.unavailable_seconds >= OUTAGE_GRACE_SECONDS:
+        refusals[Reason.LOG_UNAVAILABLE] = "it can't reach Kafka, so its data may be old"
+    return refusals
 
 
 def select_warnings(

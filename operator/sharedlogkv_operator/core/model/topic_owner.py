@@ -7,22 +7,8 @@ rules.
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from sharedlogkv.api.status import ReplicaStatus
 from sharedlogkv_operator.core import constants
-
-
-@dataclass(frozen=True, slots=True)
-class OwnershipReport:
-    """The record about the owner that one replica has found in the log. All fields are None if there is none.
-
-    Attributes:
-        owner: `<cluster>/<namespace>/<name>` of the resource to which the log belongs.
-        topic_id: id of the topic to which the record was written. In a copy, it is not the topic's own id.
-        store_id: id of the store, which changes with each take-over.
-    """
-
-    owner: str | None
-    topic_id: str | None
-    store_id: str | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,17 +43,17 @@ class TopicOwner:
         )
 
 
-def find_topic_owner(reports: Iterable[OwnershipReport], *, owner: str, topic_id: str) -> TopicOwner | None:
+def find_topic_owner(statuses: Iterable[ReplicaStatus], *, owner: str, topic_id: str) -> TopicOwner | None:
     """Return the owner of the topic. Return None if no replica knows it, or if the reports differ.
 
     Reports differ for a moment after a take-over, until all replicas have read its record.
 
     Args:
-        reports: the reports of the replicas that have read the whole log.
+        statuses: the replicas' answers. Only those that have read the whole log count.
         owner: this resource's name as a topic owner, from `constants.name_owner`.
         topic_id: id of the topic.
     """
-    different = set(reports)
+    different = {status.ownership for status in statuses if status.ownership is not None}
     if len(different) != 1:
         return None
     (report,) = different

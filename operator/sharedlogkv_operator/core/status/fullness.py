@@ -42,11 +42,9 @@ def is_full(replicas: Replicas, previous: Previous) -> bool:
 
 def _measure(replicas: Replicas) -> tuple[float, int]:
     """Return the used share and the free bytes at the fullest replica that decides on writes."""
-    if not replicas.sizes:
-        return replicas.size_ratio, 0
     leader = replicas.leadership.leader if replicas.leadership else None
     measures = [
-        (size.size_bytes / size.max_bytes, size.max_bytes - size.size_bytes)
+        (size.size_ratio, size.max_bytes - size.size_bytes)
         for pod, size in replicas.sizes.items()
         if size.max_bytes and pod not in replicas.unready and (leader is None or pod == leader.name)
     ]

@@ -21,9 +21,10 @@ from typing import Final
 from msgspec import structs
 
 from sharedlogkv.api.reasons import Reason
+from sharedlogkv.api.status import KeyRef
 from sharedlogkv.inputs.topic_keys import derive_key_id, parse_key
 from sharedlogkv_operator.core.model.conditions import Finding
-from sharedlogkv_operator.core.model.encryption import EncryptionSpec, EncryptionStatus, KeyRef
+from sharedlogkv_operator.core.model.encryption import EncryptionSpec, EncryptionStatus
 from sharedlogkv_operator.core.model.outcome import Replicas
 from sharedlogkv_operator.core.model.pods import PodView
 from sharedlogkv_operator.core.model.resource import Resource, WriteMode
@@ -196,7 +197,7 @@ def _collect_keys(resource: Resource, current: EncryptionStatus, replicas: Repli
     writers = [] if resource.spec.write_mode is WriteMode.READ_ONLY else reports.keys() - replicas.unready.keys()
     return _KeysInUse(
         _drop_repeated([*current.needed_keys, *(key for pod in sorted(writers) if (key := reports[pod].key))]),
-        {pod.name: reports[pod.name].loaded_ids if pod.name in reports else None for pod in pods},
+        {pod.name: {key.id for key in reports[pod.name].loaded_keys} if pod.name in reports else None for pod in pods},
         [pod.name for pod in pods if is_reader(pod)],
     )
 

@@ -15,7 +15,6 @@ from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.events import EventReason
 from sharedlogkv_operator.core.model.outcome import Event
-from sharedlogkv_operator.core.model.pods import PodView
 from sharedlogkv_operator.core.model.resource import Resource, TopicBinding, WriteMode
 from sharedlogkv_operator.core.topic.rescue import is_hold_requested
 
@@ -37,11 +36,6 @@ def check_first_offset(
         recorded = structs.replace(recorded, skips_after_rollout=resource.spec.write_mode is not WriteMode.READ_ONLY)
         return recorded, (Event(True, EventReason.TOPIC_LOSS_ACCEPTED.value, text),)
     return structs.replace(binding, first_offset=binding.first_offset or 0, beginning_lost=True), ()
-
-
-def has_current_first_offset(pod: PodView, binding: TopicBinding) -> bool:
-    """Return True if the pod's warning `BeginningLost` counts. An older pod also warns of an accepted loss."""
-    return (pod.topic_id, pod.first_offset) == (binding.id, binding.first_offset or 0)
 
 
 def describe_lost_beginning(binding: TopicBinding, first_offset: int | None) -> Finding:

@@ -19,9 +19,9 @@ from sharedlogkv.api.reasons import LOSSES, Reason
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.model.conditions import TOPIC_USABLE, Finding
 from sharedlogkv_operator.core.model.outcome import Outcome, Replicas
-from sharedlogkv_operator.core.model.pods import PodView
+from sharedlogkv_operator.core.model.pods import PodView, has_current_first_offset
+from sharedlogkv_operator.core.model.replica_warnings import parse_warnings
 from sharedlogkv_operator.core.model.resource import LastCopy, Resource, TopicBinding, WriteMode
-from sharedlogkv_operator.core.topic.first_offset import has_current_first_offset
 from sharedlogkv_operator.core.topic.rescue import format_rescue_command, is_hold_requested, is_move_requested
 
 
@@ -106,7 +106,7 @@ def _find_causes(resource: Resource, outcome: Outcome, binding: TopicBinding, re
     pods = [pod for pod in replicas.pods if pod.ip is not None and pod.topic_id == binding.id]
     if loss is None and not all(has_current_first_offset(pod, binding) for pod in pods):
         # A person has accepted a lost beginning. Until the rollout has ended, only a further loss counts.
-        damaged = {name for name, report in replicas.maps.items() if Reason.LOG_DAMAGED in report.warnings}
+        damaged = replicas.damaged_pods
         pods = [pod for pod in pods if pod.is_ready and pod.name in damaged and has_current_first_offset(pod, binding)]
     causes = {pod.name: cause for pod in pods if (cause := _judge_pod(pod, replicas, loss, known)) is not None}
     return _add_key_holders(resource, outcome, replicas, causes)
@@ -127,9 +127,10 @@ def _add_key_holders(
 
 
 def _judge_pod(pod: PodView, replicas: Replicas, loss: Reason | None, known: LastCopy | None) -> Reason | None:
-    report = replicas.maps.get(pod.name)
-    if report is None:
+    status = replicas.statuses.get(pod.name)
+    if status is None:
         return loss or (parse_cause(known) if known and (not known.pods or pod.name in known.pods) else None)
-    if report.is_last_copy or Reason.LOG_DAMAGED in report.warnings or (loss is not None and report.has_map):
-        return next(cause for cause in LOSSES if cause in (loss, *report.warnings, Reason.LOSS_SUSPECTED))
+    warnings = parse_warnings(status.warnings)
+    if status.is_last_copy or Reason.LOG_DAMAGED in warnings or (loss is not None and pod.name in replicas.maps):
+        return next(cause for cause in LOSSES if cause in (loss, *warnings, Reason.LOSS_SUSPECTED))
     return None

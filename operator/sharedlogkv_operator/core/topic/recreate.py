@@ -10,9 +10,8 @@ from sharedlogkv.api import names
 from sharedlogkv_operator.core.children.manifests import Manifest
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.model.outcome import Replicas
-from sharedlogkv_operator.core.model.pods import read_template_variables, view_deployment
+from sharedlogkv_operator.core.model.pods import has_current_first_offset, read_template_variables, view_deployment
 from sharedlogkv_operator.core.model.resource import TopicBinding
-from sharedlogkv_operator.core.topic.first_offset import has_current_first_offset
 
 RECREATE: Final = {"type": "Recreate"}
 MAP_INCOMPLETE: Final = "MapIncomplete"

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import copy
+import json
 import ssl
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -13,13 +14,14 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
-from sharedlogkv_operator.clients.replicas import HttpReplicaClient, ReplicaStatus, parse_replica_status
+from sharedlogkv.api.status import Leader, LogStatus, ReplicaStatus
+from sharedlogkv_operator.clients.replicas import HttpReplicaClient
 from sharedlogkv_operator.core.access.store_secrets import ReplicaLogin
 from sharedlogkv_operator.core.errors import ReplicaUnreachable
-from sharedlogkv_operator.core.model.backup_status import RestoreState, RestoreStatus
-from sharedlogkv_operator.core.model.leader import LeaderReport
-from sharedlogkv_operator.core.model.log_progress import LogReport, Progress
+from sharedlogkv_operator.core.model.backup_status import RestoreState, RestoreStatus, merge_reports
+from sharedlogkv_operator.core.model.leader import Leadership, find_leadership
 from tests.support.certificates import create_authority, issue
+from tests.support.operator.statuses import parse_replica_status
 
 DOCUMENT: dict[str, Any] = {
     "name": "store-1",
@@ -33,25 +35,43 @@ DOCUMENT: dict[str, Any] = {
 }
 
 
-def test_unknown_fields_are_ignored() -> None:
-    log = LogReport(Progress("t", position=12), end=12, is_writer=False, skipped_to=None)
-    assert parse_replica_status(DOCUMENT) == ReplicaStatus(True, "Serving", "serving", 1.5, log=log)
+async def read_status(document: object) -> ReplicaStatus:
+    async with serving(response(200, json.dumps(document).encode())) as port:
+        client = HttpReplicaClient(port=port, request_seconds=30)
+        try:
+            return await client.read_status("127.0.0.1", LOGIN)
+        finally:
+            await client.close()
+
+
+@pytest.mark.asyncio
+async def test_unknown_fields_are_ignored() -> None:
+    log = LogStatus(id="t", position=12, end=12, lag_seconds=1.5)
+    assert await read_status(DOCUMENT) == ReplicaStatus(
+        name="store-1",
+        version="0.1.0",
+        write_mode="Leaderless",
+        ready=True,
+        reason="Serving",
+        message="serving",
+        log=log,
+    )
 
 
 @pytest.mark.parametrize(
     ("change", "expected"),
     [
-        ({}, LeaderReport(False, "store-2", 7, "")),
-        ({"zone": "a"}, LeaderReport(False, "store-2", 7, "", has_zone=True)),
-        ({"role": "leader", "name": "store-1"}, LeaderReport(True, "store-1", 7, "")),
-        ({"role": "leader", "leaseHolds": False}, LeaderReport(False, "store-2", 7, "")),
-        ({"name": None, "term": None, "refusal": "no"}, LeaderReport(False, None, None, "no")),
+        ({}, Leadership(Leader("store-2", 7), True, "")),
+        ({"zone": "a"}, Leadership(Leader("store-2", 7), True, "", follows_zone=True)),
+        ({"role": "leader", "name": "store-1"}, Leadership(Leader("store-1", 7), True, "")),
+        ({"role": "leader", "name": "store-1", "leaseHolds": False}, Leadership(None, True, "")),
+        ({"name": None, "term": None, "refusal": "no"}, Leadership(None, True, "no")),
     ],
 )
-def test_the_leader_is_parsed(change: dict[str, object], expected: LeaderReport) -> None:
+def test_the_leader_is_parsed(change: dict[str, object], expected: Leadership) -> None:
     leader = {"role": "follower", "term": 7, "name": "store-2", "address": "a:1", "leaseHolds": True, "refusal": None}
     status = parse_replica_status({**DOCUMENT, "leader": {**leader, **change}, "foreignRecords": 3})
-    assert (status.leadership, status.foreign_records) == (expected, 3)
+    assert (find_leadership({"store-1": status}), status.foreign_records) == (expected, 3)
 
 
 @pytest.mark.parametrize(
@@ -60,11 +80,10 @@ def test_the_leader_is_parsed(change: dict[str, object], expected: LeaderReport)
         ({"keys": 3, "sizeBytes": 900, "maxBytes": 1000}, 0.9),
         ({"keys": 3, "sizeBytes": 900, "maxBytes": 0}, 0.0),
         ({"keys": 3}, 0.0),
-        (None, 0.0),
     ],
 )
 def test_the_size_is_divided_by_its_limit(store: object, ratio: float) -> None:
-    assert parse_replica_status({**DOCUMENT, "store": store}).size_ratio == ratio
+    assert parse_replica_status({**DOCUMENT, "store": store}).store.size_ratio == ratio
 
 
 @pytest.mark.parametrize(
@@ -77,22 +96,25 @@ def test_the_size_is_divided_by_its_limit(store: object, ratio: float) -> None:
     ],
 )
 def test_the_restore_is_parsed_and_an_unknown_state_is_not_complete(state: str, expected: RestoreStatus) -> None:
-    assert parse_replica_status({**DOCUMENT, "restore": {"state": state, "backupRevision": 7}}).restore == expected
+    restore = parse_replica_status({**DOCUMENT, "restore": {"state": state, "backupRevision": 7}}).restore
+    assert (merge_reports([restore]), restore.is_pending) == (expected, expected.is_pending)
 
 
 @pytest.mark.parametrize(
     "change",
     [{"ready": "yes"}, {"reason": None}, {"log": None}, {"log": {"lagSeconds": "1"}}, {"warnings": [None]}],
 )
-def test_a_field_of_the_wrong_type_is_an_error(change: dict[str, object]) -> None:
+@pytest.mark.asyncio
+async def test_a_field_of_the_wrong_type_is_an_error(change: dict[str, object]) -> None:
     document = {**copy.deepcopy(DOCUMENT), **change}
     with pytest.raises(ReplicaUnreachable, match="another version"):
-        parse_replica_status(document)
+        await read_status(document)
 
 
-def test_a_document_that_is_no_object_is_an_error() -> None:
+@pytest.mark.asyncio
+async def test_a_document_that_is_no_object_is_an_error() -> None:
     with pytest.raises(ReplicaUnreachable):
-        parse_replica_status([])
+        await read_status([])
 
 
 AUTHORITY = create_authority()

@@ -9,12 +9,12 @@ from sharedlogkv.api.reasons import Reason
 from sharedlogkv.kafka.login import AwsIam, OAuthBearer, Password
 from sharedlogkv_operator.clients import store_logins
 from sharedlogkv_operator.clients.identity_tokens import IdentityTokens, StoreIdentity
-from sharedlogkv_operator.clients.replicas import ReplicaStatus
 from sharedlogkv_operator.core.errors import KafkaBusy, KafkaRefused, KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.model.conditions import ConditionStatus
 from tests.support.operator.fakes import FakeKube
 from tests.support.operator.jobs import BACKUP
 from tests.support.operator.objects import build_resource
+from tests.support.operator.statuses import build_replica_status
 from tests.support.operator.world import Manifest, World, failing, set_interference, settled
 
 pytestmark = pytest.mark.asyncio
@@ -203,7 +203,7 @@ async def test_a_condition_names_the_cause_if_only_the_replicas_get_no_token(sec
     world = await start_with_iam()
     world.add_pod("store-1-a", ip="10.0.0.1", is_ready=True)
     warnings = {Reason.TOKEN_UNAVAILABLE: "AWS STS answers 503"}
-    status = ReplicaStatus(True, "Serving", "", 0.0, warnings=warnings, log_unavailable_seconds=seconds)
+    status = build_replica_status(warnings=warnings, log_unavailable_seconds=seconds)
     world.replicas.statuses["10.0.0.1"] = status
     await world.reconcile()
     assert world.condition("TopicReady").reason == "TokenUnavailable"

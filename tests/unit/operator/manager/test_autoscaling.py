@@ -1,13 +1,12 @@
 """The autoscaling loop applies decisions and reports them in the status."""
 
-from dataclasses import replace
-
 import pytest
+from msgspec import structs
 
+from sharedlogkv.api.status import DigestStatus, StartStatus
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.model.conditions import ConditionStatus
 from sharedlogkv_operator.core.model.pods import DELETION_COST
-from sharedlogkv_operator.core.model.starts import Start
 from tests.support.operator.objects import build_autoscaling
 from tests.unit.operator.scaled_world import KEY, SECONDS, Manifest, ScaledWorld, begin
 
@@ -29,11 +28,14 @@ async def test_a_new_store_begins_with_its_replicas_within_the_bounds() -> None:
 async def test_the_expected_start_counts_from_the_creation_of_a_pod_that_started_alike(start_from, restarts, seconds):
     world = await begin()
     world.kube.change_spec("demo", "store", writeMode="Leader", startFrom=start_from)
-    for pod, start in zip(world.kube.pods, (Start("Log", "Done", 30), Start("Peer", "Done", 2)), strict=True):
+    for pod, source, took in zip(world.kube.pods, ("log", "peer"), (30, 2), strict=True):
+        start = StartStatus(source=source, phase="done", seconds=took)
         running = {"running": {"startedAt": "2025-12-31T00:00:04Z"}}
         pod["status"]["containerStatuses"] = [{"name": "replica", "state": running, "restartCount": restarts}]
         ip = pod["status"]["podIP"]
-        world.replicas.statuses[ip] = replace(world.replicas.statuses[ip], start=start, matches_digest=True)
+        world.replicas.statuses[ip] = structs.replace(
+            world.replicas.statuses[ip], start=start, digest=DigestStatus("matches")
+        )
     world.kube.pods[0]["status"]["conditions"] = world.kube.pods[1]["status"]["conditions"] = []
     await world.loop.sync(KEY)
     await world.reconcile()
@@ -43,15 +45,17 @@ async def test_the_expected_start_counts_from_the_creation_of_a_pod_that_started
 async def test_the_work_of_loading_a_snapshot_does_not_count_as_the_cost_of_requests():
     world = await begin()
     ip = world.kube.pods[1]["status"]["podIP"]
-    for phase, loading_cpu_seconds in (("Receiving", 0), ("Done", 1000)):
+    for phase, loading_cpu_seconds in (("receiving", 0), ("done", 1000)):
         world.wait(SECONDS)
         world.advance_pods()
         status = world.replicas.statuses[ip]
-        load = replace(status.load, serve_cpu_seconds=status.load.serve_cpu_seconds + loading_cpu_seconds)
-        if phase == "Receiving":  # a new pod, of which the autoscaler has no sample yet
+        load = structs.replace(status.load, serve_cpu_seconds=status.load.serve_cpu_seconds + loading_cpu_seconds)
+        if phase == "receiving":  # a new pod, of which the autoscaler has no sample yet
             world.kube.pods[1]["metadata"]["name"] = "store-abc-new"
-            load = replace(load, uptime_seconds=0, served_requests=0, serve_cpu_seconds=0, applied_records=0)
-        world.replicas.statuses[ip] = replace(status, load=load, start=Start("Peer", phase, 2))
+            load = structs.replace(load, uptime_seconds=0, served_requests=0, serve_cpu_seconds=0, applied_records=0)
+        world.replicas.statuses[ip] = structs.replace(
+            status, load=load, start=StartStatus(source="peer", phase=phase, seconds=2)
+        )
         await world.loop.sync(KEY)
     await world.sync(8)
     assert "changes" not in world.status["scaling"]

@@ -2,12 +2,11 @@
 
 import pytest
 
-from sharedlogkv_operator.clients.replicas import ReplicaStatus
 from sharedlogkv_operator.core.children.manifests import PodMonitorSettings
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.model.conditions import ConditionStatus
-from sharedlogkv_operator.core.model.leader import LeaderReport
 from sharedlogkv_operator.core.model.pods import DELETION_COST
+from tests.support.operator.statuses import build_replica_status, view_election
 from tests.support.operator.world import World, failing, set_interference, settled
 
 pytestmark = pytest.mark.asyncio
@@ -18,8 +17,8 @@ LEADER = {"writeMode": "Leader"}
 def tell_leader(world: World, leader: str | None) -> None:
     """Let every replica report this leader."""
     for pod in world.kube.pods:
-        report = LeaderReport(pod["metadata"]["name"] == leader, leader, 7 if leader else None, "")
-        world.replicas.statuses[pod["status"]["podIP"]] = ReplicaStatus(True, "Serving", "", 0.0, leadership=report)
+        report = view_election(pod["metadata"]["name"], leader)
+        world.replicas.statuses[pod["status"]["podIP"]] = build_replica_status(leader=report)
 
 
 async def test_a_foreign_child_is_not_taken_over() -> None:
@@ -75,7 +74,7 @@ async def test_the_largest_lag_of_the_ready_replicas_is_shown() -> None:
     world = await settled()
     for index, (is_ready, lag) in enumerate([(True, 0.4), (True, 7.9), (False, 99.0)]):
         world.add_pod(f"store-7d9f-{index}", ip=f"10.0.0.{index}", is_ready=is_ready)
-        world.replicas.statuses[f"10.0.0.{index}"] = ReplicaStatus(is_ready, "Serving", "", lag)
+        world.replicas.statuses[f"10.0.0.{index}"] = build_replica_status(ready=is_ready, lag_seconds=lag)
     await world.reconcile()
     assert world.status["lagSeconds"] == 7
 
@@ -86,7 +85,7 @@ async def test_the_status_quotes_why_a_replica_is_not_ready() -> None:
     world.deployment["status"]["availableReplicas"] = 2
     world.add_pod("store-7d9f-1", ip="10.0.0.1", is_ready=False)
     world.add_pod("store-7d9f-2", ip="10.0.0.2", is_ready=False)
-    world.replicas.statuses["10.0.0.1"] = ReplicaStatus(False, "LogUnavailable", "no broker answers", 0.0)
+    world.replicas.statuses["10.0.0.1"] = build_replica_status("LogUnavailable", "no broker answers")
     result = await world.reconcile()
     message = world.condition("Ready").message
     assert message.startswith("2 of 3 replicas serve; LogUnavailable: no broker answers; ")

@@ -1,9 +1,9 @@
 """The finalizer, the deletion of the topic, and its deadline."""
 
-from dataclasses import replace
-
 import pytest
+from msgspec import structs
 
+from sharedlogkv.api.status import LogStatus
 from sharedlogkv_operator.core.errors import KafkaBusy, KafkaUnavailable, KubeRefused
 from tests.support.operator.objects import build_resource_body
 from tests.support.operator.world import World, failing, set_interference, settled
@@ -335,7 +335,9 @@ async def test_deletion_waits_for_a_replica_that_still_reads_the_log() -> None:
 async def test_deletion_does_not_trust_a_replica_that_may_have_missed_a_take_over() -> None:
     world = await settled(spec=DELETE)
     world.report_owner()
-    world.replicas.statuses = {ip: replace(status, lag_seconds=60) for ip, status in world.replicas.statuses.items()}
+    world.replicas.statuses = {
+        ip: structs.replace(status, log=LogStatus(lag_seconds=60)) for ip, status in world.replicas.statuses.items()
+    }
     world.kube.delete("demo", "store")
     await world.reconcile()
     assert "demo.store" in world.kafka.topics

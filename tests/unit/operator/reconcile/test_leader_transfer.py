@@ -2,10 +2,9 @@
 
 import pytest
 
-from sharedlogkv_operator.clients.replicas import ReplicaStatus
 from sharedlogkv_operator.core.errors import KubeRefused
 from sharedlogkv_operator.core.model.conditions import ConditionStatus
-from sharedlogkv_operator.core.model.leader import LeaderReport
+from tests.support.operator.statuses import build_replica_status, view_election
 from tests.support.operator.world import World
 
 pytestmark = pytest.mark.asyncio
@@ -31,8 +30,8 @@ async def led(*, by: str = "store-1-a", others: tuple[str, ...] = ("store-1-b",)
 def elect(world: World, name: str, *, term: int, has_zone: bool = False) -> None:
     """Has every replica say that this one leads."""
     for pod in world.kube.pods:
-        report = LeaderReport(pod["metadata"]["name"] == name, name, term, "", has_zone=has_zone)
-        world.replicas.statuses[pod["status"]["podIP"]] = ReplicaStatus(True, "Serving", "", 0.0, leadership=report)
+        report = view_election(pod["metadata"]["name"], name, term, zone="a" if has_zone else "")
+        world.replicas.statuses[pod["status"]["podIP"]] = build_replica_status(leader=report)
 
 
 async def test_the_leader_is_asked_with_the_secret_until_the_pod_leads_and_then_the_request_goes() -> None:

@@ -1,11 +1,10 @@
 """Stores that name the same topic, in one Kubernetes cluster and in two."""
 
-from dataclasses import replace
-
 import pytest
+from msgspec import structs
 
 from sharedlogkv_operator.core.model.conditions import ConditionStatus
-from sharedlogkv_operator.core.model.leader import LeaderReport
+from tests.support.operator.statuses import follows
 from tests.support.operator.world import World, settled
 
 pytestmark = pytest.mark.asyncio
@@ -29,7 +28,7 @@ async def two_clusters(**spec: object) -> tuple[World, World]:
 async def test_a_store_in_a_second_cluster_is_not_ready_and_shows_no_foreign_leader() -> None:
     _, second = await two_clusters(writeMode="Leader")
     ((address, status),) = second.replicas.statuses.items()
-    second.replicas.statuses[address] = replace(status, leadership=LeaderReport(False, "pod-of-first", 7, ""))
+    second.replicas.statuses[address] = structs.replace(status, leader=follows("pod-of-first"))
     await second.reconcile()
     ready = second.condition("Ready")
     assert (ready.status, ready.reason) == (ConditionStatus.FALSE, "TopicOwnedElsewhere")

@@ -1,15 +1,13 @@
 """The health that whole passes report over time: outages, failures of the operator's requests, and idle stores."""
 
-from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from sharedlogkv.api.reasons import Reason
-from sharedlogkv_operator.clients.replicas import ReplicaStatus
 from sharedlogkv_operator.core.errors import KafkaUnavailable, KubeRefused, KubeUnavailable
-from sharedlogkv_operator.core.model.leader import LeaderReport
 from tests.support.operator.fakes import never
+from tests.support.operator.statuses import build_replica_status, follows, view_election
 from tests.support.operator.world import World, failing, set_interference, settled
 
 pytestmark = pytest.mark.asyncio
@@ -17,7 +15,7 @@ pytestmark = pytest.mark.asyncio
 SERVING = ("True/Serving", "True/Serving")
 KAFKA_FAILS = failing("describe_topic", KafkaUnavailable("NOT_CONTROLLER"))
 API_FAILS = failing("list_pods", KubeUnavailable("too many requests"))
-NO_LEADER = LeaderReport(False, None, None, "")
+NO_LEADER = follows(None)
 
 
 async def serving(write_mode: str = "Leader") -> World:
@@ -38,8 +36,8 @@ async def serving(write_mode: str = "Leader") -> World:
 def report(world: World, *, only: int | None = None, **changes: Any) -> None:
     """Let all replicas, or only one, report a healthy status with these changes."""
     for number in range(3) if only is None else [only]:
-        healthy = ReplicaStatus(True, "Serving", "", 0.0, leadership=LeaderReport(number == 0, "store-1-0", 7, ""))
-        world.replicas.statuses[f"10.0.0.{number}"] = replace(healthy, **changes)
+        healthy = {"leader": view_election(f"store-1-{number}", "store-1-0")}
+        world.replicas.statuses[f"10.0.0.{number}"] = build_replica_status(**(healthy | changes))
 
 
 async def health(world: World, *, after_seconds: float = 0) -> tuple[str, ...]:
@@ -101,7 +99,7 @@ async def test_lost_replicas_are_reported_while_the_operator_cannot_reach_kafka(
 async def test_an_election_is_an_outage_only_after_ten_seconds() -> None:
     world = await serving()
     world.wait(3600)
-    report(world, leadership=NO_LEADER)
+    report(world, leader=NO_LEADER)
     assert (await world.reconcile()).after_seconds == 5
     assert world.condition("LeaderElected").reason == "NoLeader"
     assert await health(world, after_seconds=9) == SERVING
@@ -120,17 +118,17 @@ async def test_availability_is_unknown_if_no_replica_answers_for_ten_seconds() -
 @pytest.mark.parametrize("write_mode", ["Leader", "Leaderless"])
 async def test_a_store_is_unavailable_if_no_replica_has_reached_kafka_for_ten_seconds(write_mode: str) -> None:
     world = await serving(write_mode)
-    report(world, leadership=NO_LEADER, log_unavailable_seconds=9)
-    report(world, only=1, leadership=NO_LEADER, log_unavailable_seconds=99)
+    report(world, leader=NO_LEADER, log_unavailable_seconds=9)
+    report(world, only=1, leader=NO_LEADER, log_unavailable_seconds=99)
     assert await health(world) == SERVING
-    report(world, leadership=NO_LEADER, log_unavailable_seconds=10)
+    report(world, leader=NO_LEADER, log_unavailable_seconds=10)
     assert await health(world) == ("False/LogUnavailable",) * 2
 
 
 async def test_a_ready_replica_that_cannot_reach_the_leader_is_named_with_the_cause() -> None:
     world = await serving()
     warnings = {Reason.LEADER_UNREACHABLE: "check the NetworkPolicies"}
-    report(world, only=2, warnings=warnings, is_ready=False)
+    report(world, only=2, warnings=warnings, ready=False)
     assert await health(world) == SERVING, "this replica has no clients"
     report(world, only=2, warnings=warnings)
     assert await health(world) == ("False/LeaderUnreachable",) * 2

@@ -2,22 +2,23 @@
 
 import pytest
 
-from sharedlogkv_operator.clients.replicas import ReplicaStatus
+from sharedlogkv.api.status import OwnershipStatus
 from sharedlogkv_operator.core.model.conditions import ConditionStatus
-from sharedlogkv_operator.core.model.topic_owner import OwnershipReport, TopicOwner, find_topic_owner
+from sharedlogkv_operator.core.model.topic_owner import TopicOwner, find_topic_owner
 from tests.support.operator.fakes import BROKER_DEFAULTS
+from tests.support.operator.statuses import build_replica_status
 from tests.support.operator.world import World
 
 pytestmark = pytest.mark.asyncio
 
 ANNOTATION = "sharedlog.dev/take-over"
-OURS = OwnershipReport("cluster/demo/store", "id-1", "s2")
-FOREIGN = OwnershipReport("other/demo/store", "id-1", "s1")
-COPY = OwnershipReport("cluster/demo/store", "id-0", "s1")
-NOBODY = OwnershipReport(None, None, None)
+OURS = OwnershipStatus("cluster/demo/store", "id-1", "s2")
+FOREIGN = OwnershipStatus("other/demo/store", "id-1", "s1")
+COPY = OwnershipStatus("cluster/demo/store", "id-0", "s1")
+NOBODY = OwnershipStatus(None, None, None)
 
 
-async def store(*reports: OwnershipReport | None, write_mode: str = "Leaderless") -> World:
+async def store(*reports: OwnershipStatus | None, write_mode: str = "Leaderless") -> World:
     """Return a store whose replicas report these owners."""
     world = World()
     world.create(spec={"writeMode": write_mode})
@@ -30,10 +31,10 @@ async def store(*reports: OwnershipReport | None, write_mode: str = "Leaderless"
     return world
 
 
-def report(world: World, *reports: OwnershipReport | None) -> None:
+def report(world: World, *reports: OwnershipStatus | None) -> None:
     """Set the owners that the replicas report."""
     for number, ownership in enumerate(reports):
-        world.replicas.statuses[f"10.0.0.{number}"] = ReplicaStatus(True, "Serving", "", 0.0, ownership=ownership)
+        world.replicas.statuses[f"10.0.0.{number}"] = build_replica_status(ownership=ownership)
 
 
 @pytest.mark.parametrize(
@@ -48,20 +49,25 @@ def report(world: World, *reports: OwnershipReport | None) -> None:
     ],
 )
 async def test_the_owner_is_known_once_all_replicas_report_the_same(
-    reports: list[OwnershipReport], owner: TopicOwner | None
+    reports: list[OwnershipStatus], owner: TopicOwner | None
 ) -> None:
-    assert find_topic_owner(reports, owner="cluster/demo/store", topic_id="id-1") == owner
+    assert (
+        find_topic_owner(
+            [build_replica_status(ownership=each) for each in reports], owner="cluster/demo/store", topic_id="id-1"
+        )
+        == owner
+    )
 
 
 @pytest.mark.parametrize("ownership", [OURS, NOBODY, None])
-async def test_a_store_whose_topic_has_no_other_owner_is_ready(ownership: OwnershipReport | None) -> None:
+async def test_a_store_whose_topic_has_no_other_owner_is_ready(ownership: OwnershipStatus | None) -> None:
     world = await store(ownership)
     assert world.condition("Ready").status is ConditionStatus.TRUE
 
 
 @pytest.mark.parametrize(("ownership", "problem"), [(FOREIGN, "belongs to other/demo/store"), (COPY, "is a copy")])
 async def test_a_topic_of_another_owner_is_reported_with_the_whole_command(
-    ownership: OwnershipReport, problem: str
+    ownership: OwnershipStatus, problem: str
 ) -> None:
     world = await store(ownership)
     condition = world.condition("TopicReady")
@@ -148,7 +154,7 @@ async def test_a_read_only_store_needs_no_take_over() -> None:
     ],
 )
 async def test_settings_are_changed_only_after_a_replica_has_read_that_no_other_store_owns_the_topic(
-    ownership: OwnershipReport | None, annotations: dict[str, str], is_changed: bool
+    ownership: OwnershipStatus | None, annotations: dict[str, str], is_changed: bool
 ) -> None:
     world = await store(ownership)
     world.annotate(annotations)
@@ -168,7 +174,7 @@ async def test_settings_that_wait_for_a_replica_are_changed_soon_after_it_has_re
 
 
 async def test_a_copy_in_another_kafka_is_taken_over_with_one_annotation() -> None:
-    world = await store(OwnershipReport("cluster/demo/store", "id-1", "s1"))
+    world = await store(OwnershipStatus("cluster/demo/store", "id-1", "s1"))
     assert world.status["topic"]["storeId"] == "s1"
     config = world.kafka.topics["demo.store"].config
     await world.kafka.delete_topic("demo.store")
@@ -186,14 +192,14 @@ async def test_a_copy_in_another_kafka_is_taken_over_with_one_annotation() -> No
     world.add_pod("store-2-0", ip="10.0.0.0", is_ready=False)
     await world.reconcile()
     assert world.replicas.take_overs[-1][1] == "s1"
-    report(world, OwnershipReport("cluster/demo/store", "id-2", "s2"))
+    report(world, OwnershipStatus("cluster/demo/store", "id-2", "s2"))
     await world.reconcile()
     assert world.requests == {}
     assert world.status["topic"]["storeId"] == "s2"
 
 
 async def test_a_take_over_of_another_store_does_not_accept_a_replaced_topic() -> None:
-    world = await store(OwnershipReport("cluster/demo/store", "id-1", "s1"))
+    world = await store(OwnershipStatus("cluster/demo/store", "id-1", "s1"))
     await world.kafka.delete_topic("demo.store")
     world.kafka.add_topic("demo.store", replication_factor=3)
     world.kube.change_spec("demo", "store", topic={**world.body["spec"]["topic"], "allowDataLoss": True})
@@ -204,7 +210,7 @@ async def test_a_take_over_of_another_store_does_not_accept_a_replaced_topic() -
 
 async def test_a_suspended_store_moves_to_a_copy_and_takes_it_over_when_it_starts_again() -> None:
     """The steps of "Continue from a copy" in docs/moving.md."""
-    world = await store(OwnershipReport("cluster/demo/store", "id-1", "s1"))
+    world = await store(OwnershipStatus("cluster/demo/store", "id-1", "s1"))
     world.kube.change_spec("demo", "store", suspend=True)
     world.kube.pods.clear()
     await world.reconcile()
@@ -227,7 +233,7 @@ async def test_a_suspended_store_moves_to_a_copy_and_takes_it_over_when_it_start
     await world.reconcile()
     assert world.replicas.take_overs == [("10.0.0.0", "s1", world.operator_token)]
     assert world.kafka.topics["demo.store"].config["message.timestamp.type"] == "LogAppendTime"
-    report(world, OwnershipReport("cluster/demo/store", "id-2", "s2"))
+    report(world, OwnershipStatus("cluster/demo/store", "id-2", "s2"))
     world.serve()
     await world.reconcile()
     assert world.condition("Ready").status is ConditionStatus.TRUE

@@ -1,11 +1,11 @@
 """The status says when clients with a generated Secret can't connect or log in."""
 
 import ssl
-from dataclasses import replace
 from unittest.mock import Mock
 
 import pytest
 from cryptography import x509
+from msgspec import structs
 
 from sharedlogkv_operator.core.errors import KubeUnavailable
 from sharedlogkv_operator.reconcile import client_reports
@@ -87,7 +87,7 @@ async def test_a_missing_name_is_an_outage_only_with_an_old_replica():
     world = await serve_certificate(CASES["public"].entries)
     world.add_pod("store-1-a", ip="10.0.0.1", is_ready=True)
     for features, reason, health in (((), INVALID, "False"), (FEATURES, NO_NAME, "True")):
-        world.replicas.statuses["10.0.0.1"] = replace(build_leader_status("store-1-a"), features=features)
+        world.replicas.statuses["10.0.0.1"] = structs.replace(build_leader_status("store-1-a"), features=features)
         assert (await list_reasons(world), read_health(world)) == ([reason], [health, health])
 
 

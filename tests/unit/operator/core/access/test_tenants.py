@@ -5,11 +5,11 @@ import copy
 import pytest
 import yaml
 
-from sharedlogkv_operator.clients.replicas import parse_replica_status
 from sharedlogkv_operator.core.model.conditions import parse_conditions
 from sharedlogkv_replica.core.access.access_policy import parse_access_policy
 from sharedlogkv_replica.replication.status import FEATURES
 from tests.support.certificates import create_authority, issue
+from tests.support.operator.statuses import parse_replica_status
 from tests.support.operator.world import World, settled
 from tests.unit.operator.access_file import build_user, read_access
 from tools.project import REPOSITORY

@@ -2,9 +2,9 @@
 
 import pytest
 
-from sharedlogkv_operator.core.backup.restore import merge_reports
+from sharedlogkv.api.status import RestoreProgress
 from sharedlogkv_operator.core.errors import KubeRefused
-from sharedlogkv_operator.core.model.backup_status import RestoreState, RestoreStatus
+from sharedlogkv_operator.core.model.backup_status import RestoreState, RestoreStatus, merge_reports
 from tests.support.operator.jobs import (
     BACKUP,
     BOOTSTRAP,
@@ -315,7 +315,10 @@ async def test_a_restore_by_hand_makes_a_store_unready_and_gets_no_job():
 
 async def test_one_replica_that_refuses_clients_is_enough():
     running = RestoreStatus(RestoreState.RUNNING, 7)
-    assert merge_reports([RestoreStatus(RestoreState.FINISHED, 7), None, running]) == running
+    assert (
+        merge_reports([RestoreProgress("Finished", 7), None, RestoreProgress("Running", running.backup_revision)])
+        == running
+    )
 
 
 async def test_the_policy_of_a_source_admits_a_clone_only_while_its_job_exists():

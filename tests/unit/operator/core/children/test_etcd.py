@@ -2,7 +2,7 @@
 
 import pytest
 
-from sharedlogkv_operator.clients.replicas import parse_replica_status
+from tests.support.operator.statuses import parse_replica_status
 from tests.support.operator.world import World, settled
 from tests.unit.operator.access_file import build_user, identify
 

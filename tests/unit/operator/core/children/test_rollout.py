@@ -2,8 +2,8 @@
 
 import pytest
 
-from sharedlogkv_operator.clients.replicas import ReplicaStatus, parse_replica_status
 from sharedlogkv_operator.core.model.conditions import format_time
+from tests.support.operator.statuses import build_replica_status, parse_replica_status
 from tests.support.operator.world import settled
 
 pytestmark = pytest.mark.asyncio
@@ -17,7 +17,7 @@ def add_unready_pod(world, name, reason, *, restarts=0):
     pod = world.kube.pods[-1]
     pod["metadata"]["creationTimestamp"] = format_time(world.now)
     pod["status"]["containerStatuses"][0]["restartCount"] = restarts
-    world.replicas.statuses[ip] = ReplicaStatus(False, reason, "the start needs 700Mi", 0.0)
+    world.replicas.statuses[ip] = build_replica_status(reason, "the start needs 700Mi")
 
 
 async def read_stall(world):

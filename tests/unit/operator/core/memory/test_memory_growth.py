@@ -5,11 +5,11 @@ import copy
 
 import pytest
 
-from sharedlogkv_operator.clients.replicas import ReplicaStatus
+from sharedlogkv.api.status import StoreStatus
 from sharedlogkv_operator.core.errors import KubeUnavailable
 from sharedlogkv_operator.core.model.conditions import parse_conditions
-from sharedlogkv_operator.core.model.size_report import SizeReport
 from tests.support.operator.objects import build_autoscaling
+from tests.support.operator.statuses import build_replica_status
 from tests.support.operator.world import failing, never, set_interference, settled
 from tests.unit.operator.core.topic.test_topic_prefixes import ONLY_OTHER
 
@@ -40,8 +40,8 @@ def read_resources(world):
 
 async def fill(world, mebibytes, *, of=128, is_short=False):
     """Report this size in a pass, and return the memory limit of the pod template."""
-    size = SizeReport(mebibytes * MIB, of * MIB, is_short)
-    world.replicas.statuses[IP] = ReplicaStatus(True, "Serving", "", 0.0, size_ratio=mebibytes / of, size=size)
+    size = StoreStatus(size_bytes=mebibytes * MIB, max_bytes=of * MIB)
+    world.replicas.statuses[IP] = build_replica_status(store=size, memory_short=is_short)
     return await read_limit(world)
 
 
@@ -133,12 +133,11 @@ async def test_memory_grows_no_further_than_an_explicit_size_limit_needs(mebibyt
     assert "MaxBytesAboveMemory" not in world.event_reasons
 
 
-async def test_a_ratio_alone_causes_one_step_for_each_rollout():
+async def test_a_nearly_full_store_takes_one_step_for_each_rollout():
     world = await running()
-    world.replicas.statuses[IP] = ReplicaStatus(True, "Serving", "", 0.0, size_ratio=0.9)
-    assert [await read_limit(world), await read_limit(world)] == ["512Mi", "512Mi"]
+    assert [await fill(world, 115), await fill(world, 115)] == ["512Mi", "512Mi"]
     finish_rollout(world)
-    assert await read_limit(world) == "1Gi"
+    assert await fill(world, 230, of=256) == "1Gi"
 
 
 async def test_a_replica_that_refuses_clients_for_lack_of_memory_causes_one_step():
@@ -168,7 +167,7 @@ async def test_a_store_that_fills_fast_is_observed_more_often():
 async def test_a_start_that_lacks_memory_gets_room_for_the_whole_store_in_one_step(ceiling, limit):
     world = await running(autoscaling={"maxMemory": ceiling})
     message = "the start needs about 771 MiB of memory for a store of 600 MiB, but the limit is 256 MiB"
-    world.replicas.statuses[IP] = ReplicaStatus(False, "MemoryTooLow", message, 0.0)
+    world.replicas.statuses[IP] = build_replica_status("MemoryTooLow", message)
     assert [await read_limit(world), await read_limit(world), is_limited(world)] == [limit, limit, limit == ceiling]
 
 
@@ -212,7 +211,7 @@ async def test_the_old_pods_serve_while_a_larger_pod_cannot_start(obstacle):
 async def test_a_lower_ceiling_applies_when_the_data_is_known_to_fit(ceiling, limit):
     world = await grown()
     set_ceiling(world, ceiling)
-    world.replicas.statuses[IP] = ReplicaStatus(False, "Replaying", "", 0.0, size=SizeReport(0, 256 * MIB))
+    world.replicas.statuses[IP] = build_replica_status("Replaying", "", store=StoreStatus(max_bytes=256 * MIB))
     assert await read_limit(world) == "512Mi"
     assert await fill(world, 150, of=256) == "512Mi"
     assert "keep 512Mi until it fits" in world.condition("MemoryLimited").message

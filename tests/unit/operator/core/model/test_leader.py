@@ -1,21 +1,20 @@
 """Finding the leader, and the deletion costs of pods."""
 
+from msgspec import structs
+
+from sharedlogkv.api.status import Leader, LeaderStatus
 from sharedlogkv_operator.core.model.leader import (
     LEADER_COST,
-    Leader,
-    LeaderReport,
+    Leadership,
     find_deletion_costs,
-    find_leader,
+    find_leadership,
 )
 from sharedlogkv_operator.core.model.pods import PodView
+from tests.support.operator.statuses import build_replica_status, follows, leads
 
 
-def leads(name: str, term: int) -> LeaderReport:
-    return LeaderReport(True, name, term, "")
-
-
-def follows(name: str | None, term: int | None, *, refusal: str = "") -> LeaderReport:
-    return LeaderReport(False, name, term, refusal)
+def find_leader(views: dict[str, LeaderStatus]) -> Leadership:
+    return find_leadership({name: build_replica_status(leader=view) for name, view in views.items()})
 
 
 def pod(name: str, cost: str | None = None) -> PodView:
@@ -32,20 +31,24 @@ def test_the_highest_term_wins() -> None:
 
 
 def test_followers_name_a_leader_that_does_not_answer() -> None:
-    assert find_leader({"a": follows("b", 7), "c": follows(None, None)}).leader == Leader("b", 7)
+    assert find_leader({"a": follows("b", 7), "c": follows(None)}).leader == Leader("b", 7)
 
 
 def test_a_former_leader_overrules_its_followers() -> None:
     assert find_leader({"a": follows("b", 7), "b": follows("b", 7)}).leader is None
 
 
+def test_a_leader_whose_lease_has_lapsed_does_not_lead() -> None:
+    assert find_leader({"a": follows("b"), "b": structs.replace(leads("b"), lease_holds=False)}).leader is None
+
+
 def test_no_answer_differs_from_no_leader() -> None:
     assert not find_leader({}).is_reported
-    assert find_leader({"a": follows(None, None)}).is_reported
+    assert find_leader({"a": follows(None)}).is_reported
 
 
 def test_a_refusal_by_kafka_is_reported() -> None:
-    found = find_leader({"a": follows(None, None), "b": follows(None, None, refusal="not fenced")})
+    found = find_leader({"a": follows(None), "b": follows(None, refusal="not fenced")})
     assert found.refusal == "not fenced"
 
 

@@ -3,8 +3,8 @@
 import pytest
 
 from sharedlogkv.api.reasons import WARNING_REASONS
-from sharedlogkv_operator.clients.replicas import parse_replica_status
 from sharedlogkv_operator.core.model.conditions import ConditionStatus
+from tests.support.operator.statuses import parse_replica_status
 from tests.support.operator.world import World
 
 pytestmark = pytest.mark.asyncio

@@ -2,12 +2,12 @@
 
 import pytest
 
-from sharedlogkv_operator.clients.replicas import parse_replica_status
 from sharedlogkv_operator.core.children.manifests import build_deployment
 from sharedlogkv_operator.core.model.features import list_unsupported_fields
 from sharedlogkv_operator.core.model.pods import read_template_variables
 from sharedlogkv_replica.replication.status import FEATURES
 from tests.support.operator.objects import build_resource
+from tests.support.operator.statuses import parse_replica_status
 from tests.support.operator.world import settled
 
 pytestmark = pytest.mark.asyncio

@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 
 from sharedlogkv.api.names import TRANSFER_ANNOTATION, Feature
-from sharedlogkv_operator.clients.replicas import parse_replica_status
 from sharedlogkv_operator.core.model.conditions import ConditionStatus, format_time
 from sharedlogkv_operator.reconcile.schedule import Result
+from tests.support.operator.statuses import parse_replica_status
 from tests.support.operator.world import World
 
 pytestmark = pytest.mark.asyncio

@@ -6,16 +6,15 @@ from datetime import UTC, datetime
 import pytest
 
 from sharedlogkv.api.reasons import STALLED, Reason
+from sharedlogkv.api.status import LeaderStatus, OwnershipStatus
 from sharedlogkv_operator.core.model.conditions import Condition, ConditionStatus, Finding, parse_conditions
-from sharedlogkv_operator.core.model.leader import Leader, Leadership
 from sharedlogkv_operator.core.model.outcome import Outcome, Replicas
-from sharedlogkv_operator.core.model.replica_warnings import ReplicaWarning
 from sharedlogkv_operator.core.model.resource import WriteMode
-from sharedlogkv_operator.core.model.topic_owner import TopicOwner
 from sharedlogkv_operator.core.status.health import derive_conditions
 from sharedlogkv_operator.core.status.status import build_status
 from tests.support.operator.objects import build_resource
-from tests.support.operator.outcomes import BINDING, BOUND, replicas
+from tests.support.operator.outcomes import BINDING, BOUND, in_mode, replicas, reporting
+from tests.support.operator.statuses import follows, leads
 
 NOW = datetime(2026, 1, 2, 3, 4, 5, 600000, tzinfo=UTC)
 
@@ -38,11 +37,11 @@ def test_a_healthy_store_is_ready_and_available() -> None:
 
 
 def test_a_nearly_full_store_is_ready_with_a_reason_that_warns() -> None:
-    found = conditions(Outcome(BOUND, BINDING, replicas=replace(replicas(), size_ratio=0.8)))
+    found = conditions(Outcome(BOUND, BINDING, replicas=reporting(replicas(), size_ratio=0.8)))
     assert (found["Ready"].status, found["Ready"].reason) == (ConditionStatus.TRUE, "StoreNearlyFull")
     assert found["Ready"].message.startswith("3 replicas serve; the store has reached 80% of its size limit")
     assert found["Reconciling"].status is found["Stalled"].status is ConditionStatus.FALSE
-    assert ready(replace(replicas(), size_ratio=0.79)).reason == "Serving"
+    assert ready(reporting(replicas(), size_ratio=0.79)).reason == "Serving"
 
 
 def test_the_message_says_why_replicas_are_not_ready() -> None:
@@ -111,13 +110,12 @@ def test_a_problem_that_needs_a_person_stalls_the_store(reason: Reason) -> None:
         assert (found["Ready"].status, found["Ready"].message) == (expected, "m")
 
 
-def led(leadership: Leadership, **changes: object) -> Outcome:
-    found = replace(replicas(), leadership=leadership, **changes)  # type: ignore[arg-type]  # fields of several types
-    return Outcome(BOUND, BINDING, replicas=found, wants_leader=True)
+def led(view: LeaderStatus, found: Replicas | None = None, **fields: object) -> Outcome:
+    return Outcome(BOUND, BINDING, replicas=reporting(found or replicas(), leader=view, **fields), wants_leader=True)
 
 
 def test_the_leader_is_named() -> None:
-    outcome = led(Leadership(Leader("store-1", 7), is_reported=True, refusal=""))
+    outcome = led(leads("store-1"))
     found = conditions(outcome)
     assert found["LeaderElected"] == Condition(
         "LeaderElected", ConditionStatus.TRUE, "Elected", "store-1 leads, term 7"
@@ -126,21 +124,20 @@ def test_the_leader_is_named() -> None:
 
 
 def test_a_store_does_not_become_ready_without_a_leader() -> None:
-    found = conditions(led(Leadership(None, is_reported=True, refusal="")))
+    found = conditions(led(follows(None)))
     assert (found["LeaderElected"].status, found["Ready"].status) == (ConditionStatus.FALSE, ConditionStatus.FALSE)
     assert found["Ready"].reason == "NoLeader"
     assert found["Reconciling"].status is ConditionStatus.TRUE
 
 
 def test_a_refused_leadership_stalls_the_store() -> None:
-    found = conditions(led(Leadership(None, is_reported=True, refusal="the broker does not fence")))
+    found = conditions(led(follows(None, refusal="the broker does not fence")))
     assert (found["Stalled"].status, found["Stalled"].reason) == (ConditionStatus.TRUE, "LeadershipRefused")
     assert found["Ready"].message == "the broker does not fence"
 
 
 def test_refused_writes_stall_a_store_without_a_leader() -> None:
-    warning = ReplicaWarning("store-1", Reason.WRITES_REFUSED, "the broker does not fence")
-    refused = replace(replicas(), write_mode=WriteMode.LEADERLESS, warnings=(warning,))
+    refused = reporting(replicas(), warnings={Reason.WRITES_REFUSED: "the broker does not fence"})
     found = conditions(Outcome(BOUND, BINDING, replicas=refused))
     assert (found["Ready"].status, found["Available"].status) == (ConditionStatus.FALSE, ConditionStatus.FALSE)
     assert (found["Stalled"].status, found["Stalled"].reason) == (ConditionStatus.TRUE, "WritesRefused")
@@ -148,7 +145,7 @@ def test_refused_writes_stall_a_store_without_a_leader() -> None:
 
 
 def test_an_unknown_leader_does_not_affect_ready() -> None:
-    found = conditions(led(Leadership(None, is_reported=False, refusal="")))
+    found = conditions(Outcome(BOUND, BINDING, replicas=in_mode(replicas(), WriteMode.LEADER), wants_leader=True))
     assert (found["LeaderElected"].status, found["LeaderElected"].reason) == (ConditionStatus.UNKNOWN, "LeaderUnknown")
     assert found["Ready"].status is ConditionStatus.TRUE
     unseen = conditions(Outcome(BOUND, BINDING, Finding(Reason.KUBE_UNAVAILABLE, "m"), wants_leader=True))
@@ -156,7 +153,7 @@ def test_an_unknown_leader_does_not_affect_ready() -> None:
 
 
 def test_missing_replicas_take_precedence_over_a_missing_leader() -> None:
-    outcome = led(Leadership(None, is_reported=True, refusal=""), deployment=replicas(available=1).deployment)
+    outcome = led(follows(None), replicas(available=1))
     assert conditions(outcome)["Ready"].reason == "ReplicasNotReady"
 
 
@@ -165,16 +162,18 @@ def test_a_leaderless_store_has_no_leader_condition() -> None:
 
 
 def test_foreign_records_are_reported_and_the_store_stays_ready() -> None:
-    found = conditions(led(Leadership(Leader("store-1", 7), is_reported=True, refusal=""), foreign_records=2))
+    found = conditions(led(leads("store-1"), foreign_records=2))
     assert (found["TopicReady"].status, found["TopicReady"].reason) == (ConditionStatus.TRUE, "ForeignRecords")
     assert "another program than the leader wrote 2 records" in found["TopicReady"].message
     assert found["Ready"].status is ConditionStatus.TRUE
-    leaderless = Outcome(BOUND, BINDING, replicas=replace(replicas(), foreign_records=2))
+    leaderless = Outcome(BOUND, BINDING, replicas=reporting(replicas(), foreign_records=2))
     assert conditions(leaderless)["TopicReady"].reason == "TopicBound"
 
 
 def test_a_store_is_reconciling_while_its_write_mode_changes() -> None:
-    outcome = Outcome(BOUND, BINDING, replicas=replace(replicas(), awaited_mode=WriteMode.LEADER), wants_leader=True)
+    outcome = Outcome(
+        BOUND, BINDING, replicas=in_mode(replicas(), WriteMode.LEADERLESS, awaited=WriteMode.LEADER), wants_leader=True
+    )
     found = conditions(outcome)
     for type_, status in (
         ("Ready", ConditionStatus.FALSE),
@@ -187,8 +186,11 @@ def test_a_store_is_reconciling_while_its_write_mode_changes() -> None:
 
 def test_a_store_is_unavailable_during_both_rollouts_of_a_change_of_the_write_mode() -> None:
     steps = [
-        (replace(replicas(), awaited_mode=WriteMode.LEADER), "Serving"),  # paused: the Deployment has not changed
-        (replace(replicas(), write_mode=WriteMode.READ_ONLY, awaited_mode=WriteMode.LEADERLESS), "WriteModeChanging"),
+        (
+            in_mode(replicas(), WriteMode.LEADERLESS, awaited=WriteMode.LEADER),
+            "Serving",
+        ),  # paused: the Deployment has not changed
+        (in_mode(replicas(), WriteMode.READ_ONLY, awaited=WriteMode.LEADERLESS), "WriteModeChanging"),
         (replicas(updated=1), "WriteModeChanging"),
         (replicas(), "Serving"),
         (replicas(updated=1), "Serving"),  # a normal rollout
@@ -202,13 +204,15 @@ def test_a_store_is_unavailable_during_both_rollouts_of_a_change_of_the_write_mo
 
 
 def test_a_read_only_store_is_available_without_kafka() -> None:
-    found = replace(replicas(), write_mode=WriteMode.READ_ONLY, log_unavailable_seconds=99)
+    found = reporting(in_mode(replicas(), WriteMode.READ_ONLY), log_unavailable_seconds=99)
     available = conditions(Outcome(BOUND, BINDING, replicas=found))["Available"]
     assert (available.status, available.message) == (ConditionStatus.TRUE, "the store serves reads")
 
 
 @pytest.mark.parametrize("topic", [BOUND, Finding(Reason.KAFKA_UNAVAILABLE, "no answer")])
 def test_a_store_on_the_topic_of_another_owner_is_unavailable(topic: Finding) -> None:
-    found = replace(replicas(), topic_owner=TopicOwner("a/demo/store", "s1", "b/demo/store", is_ours=False))
+    found = reporting(
+        replace(replicas(), owner="b/demo/store"), ownership=OwnershipStatus("a/demo/store", BINDING.id, "s1")
+    )
     available = conditions(Outcome(topic, BINDING, replicas=found))["Available"]
     assert (available.status, available.reason) == (ConditionStatus.FALSE, "TopicOwnedElsewhere")

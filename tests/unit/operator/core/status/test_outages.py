@@ -6,33 +6,30 @@ from datetime import UTC, datetime
 import pytest
 
 from sharedlogkv.api.reasons import OUTAGES, Reason
+from sharedlogkv.api.status import RestoreProgress, StoreStatus
 from sharedlogkv.cli.plugin.advice import STEPS
 from sharedlogkv_operator.core.errors import KubeRefused
-from sharedlogkv_operator.core.model.backup_status import RestoreState, RestoreStatus
 from sharedlogkv_operator.core.model.conditions import FALSE, Finding
-from sharedlogkv_operator.core.model.leader import Leader, Leadership
 from sharedlogkv_operator.core.model.outcome import Outcome
-from sharedlogkv_operator.core.model.replica_warnings import ReplicaWarning
 from sharedlogkv_operator.core.model.resource import WriteMode
-from sharedlogkv_operator.core.model.size_report import SizeReport
 from sharedlogkv_operator.core.status.health import derive_conditions
 from tests.support.operator.fakes import never
 from tests.support.operator.objects import build_resource
-from tests.support.operator.outcomes import BINDING, BOUND, replicas
+from tests.support.operator.outcomes import BINDING, BOUND, in_mode, replicas, reporting
+from tests.support.operator.statuses import follows, leads
 from tests.support.operator.world import failing, set_interference
 from tests.unit.operator.reconcile.test_report import SERVING, health, report, serving
 
-ELECTED = Leadership(Leader("store-1", 7), is_reported=True, refusal="")
 FULL = ("False/StoreFull",) * 2
 NEARLY_FULL = ("True/StoreNearlyFull", "True/Serving")
 
 
-def observed(**changes) -> Outcome:
-    return Outcome(BOUND, BINDING, replicas=replace(replicas(), **changes))
+def observed(**fields) -> Outcome:
+    return Outcome(BOUND, BINDING, replicas=reporting(replicas(), **fields))
 
 
-def reported(reason: Reason) -> tuple[ReplicaWarning]:
-    return (ReplicaWarning("store-1", reason, "the cause"),)
+def reported(reason: Reason) -> dict[Reason, str]:
+    return {reason: "the cause"}
 
 
 def derive(outcome: Outcome):
@@ -42,19 +39,21 @@ def derive(outcome: Outcome):
 STATES = {
     Reason.SUSPENDED: Outcome(BOUND, BINDING, replicas=replicas(wanted=0)),
     Reason.REPLICAS_NOT_READY: Outcome(BOUND, BINDING, replicas=replicas(ready=0, available=0)),
-    Reason.SERVICE_UNUSABLE: observed(service_problem="missing"),
+    Reason.SERVICE_UNUSABLE: Outcome(BOUND, BINDING, replicas=replace(replicas(), service_problem="missing")),
     Reason.RESTORING: replace(
-        observed(restore=RestoreStatus(RestoreState.RUNNING, 1)), incomplete=Finding(Reason.RESTORING, "")
+        observed(restore=RestoreProgress("Running", 1)), incomplete=Finding(Reason.RESTORING, "")
     ),
-    Reason.OVERLOADED: observed(refusals=reported(Reason.OVERLOADED), are_all_overloaded=True),
+    Reason.OVERLOADED: observed(refusals=reported(Reason.OVERLOADED)),
     Reason.LOG_UNAVAILABLE: observed(log_unavailable_seconds=10),
     Reason.TOPIC_LOST: observed(warnings=reported(Reason.TOPIC_LOST)),
     Reason.TOPIC_OWNED_ELSEWHERE: replace(observed(), topic=Finding(Reason.TOPIC_OWNED_ELSEWHERE, "")),
-    Reason.WRITE_MODE_CHANGING: observed(write_mode=WriteMode.READ_ONLY, awaited_mode=WriteMode.LEADER),
-    Reason.WRITES_STOPPED: observed(are_writes_stopped=True),
-    Reason.NO_LEADER: observed(leadership=replace(ELECTED, leader=None)),
-    Reason.LEADERSHIP_REFUSED: observed(leadership=replace(ELECTED, leader=None, refusal="no ACL")),
-    Reason.LEADER_UNREACHABLE: observed(leadership=ELECTED, warnings=reported(Reason.LEADER_UNREACHABLE)),
+    Reason.WRITE_MODE_CHANGING: Outcome(
+        BOUND, BINDING, replicas=in_mode(replicas(), WriteMode.READ_ONLY, awaited=WriteMode.LEADER)
+    ),
+    Reason.WRITES_STOPPED: observed(writes="Stopped"),
+    Reason.NO_LEADER: observed(leader=follows(None)),
+    Reason.LEADERSHIP_REFUSED: observed(leader=follows(None, refusal="no ACL")),
+    Reason.LEADER_UNREACHABLE: observed(leader=leads("store-1"), warnings=reported(Reason.LEADER_UNREACHABLE)),
     **{
         reason: replace(observed(), client_problem=Finding(reason, ""))
         for reason in (Reason.CERTIFICATE_INVALID, Reason.CREDENTIALS_INVALID)
@@ -109,8 +108,8 @@ async def test_a_store_that_hovers_at_its_limit_stays_full_without_writes_of_the
 )
 async def test_only_the_limit_of_a_replica_that_decides_on_writes_counts(mode, expected):
     world = await serving(mode)
-    report(world, size=SizeReport(995 << 20, 1000 << 20))
-    report(world, only=1, size=SizeReport(995 << 20, 995 << 20), size_ratio=1.0)
+    report(world, store=StoreStatus(size_bytes=995 << 20, max_bytes=1000 << 20))
+    report(world, only=1, store=StoreStatus(size_bytes=995 << 20, max_bytes=995 << 20))
     assert await health(world) == expected
 
 

@@ -1,6 +1,5 @@
 """The fields of the status."""
 
-from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -8,13 +7,13 @@ import pytest
 
 from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.model.conditions import ConditionStatus, Finding, parse_conditions
-from sharedlogkv_operator.core.model.leader import Leader, Leadership
 from sharedlogkv_operator.core.model.outcome import Outcome
 from sharedlogkv_operator.core.status.health import derive_conditions
 from sharedlogkv_operator.core.status.status import build_progressing_status, build_status
 from tests.support.operator.crd import CRD
 from tests.support.operator.objects import Manifest, build_resource
-from tests.support.operator.outcomes import BINDING, BOUND, replicas
+from tests.support.operator.outcomes import BINDING, BOUND, replicas, reporting
+from tests.support.operator.statuses import leads
 
 REPOSITORY = Path(__file__).parents[5]
 NOW = datetime(2026, 1, 2, 3, 4, 5, 600000, tzinfo=UTC)
@@ -27,7 +26,7 @@ def next_status(previous: Manifest, outcome: Outcome, *, now: datetime) -> Manif
 
 
 def test_the_status_has_counts_selector_topic_leader_and_lag() -> None:
-    found = replace(replicas(lag=7.9, ready=2), leadership=Leadership(Leader("store-1", 7), True, ""))
+    found = reporting(replicas(ready=2), lag_seconds=7.9, leader=leads("store-1"))
     status = next_status({}, Outcome(BOUND, BINDING, replicas=found), now=NOW)
     assert (status["replicas"], status["readyReplicas"], status["replicaSummary"]) == (3, 2, "2/3")
     assert status["leader"] == {"name": "store-1", "term": 7}

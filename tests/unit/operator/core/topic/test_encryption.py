@@ -7,11 +7,11 @@ import json
 import pytest
 
 from sharedlogkv.inputs.topic_keys import derive_key_id, parse_key
-from sharedlogkv_operator.clients.replicas import parse_replica_status
 from sharedlogkv_operator.core.errors import KubeUnavailable
 from sharedlogkv_operator.core.model.conditions import TRUE, parse_conditions
 from sharedlogkv_operator.core.model.pods import read_encryption
 from tests.support.operator.jobs import find_child
+from tests.support.operator.statuses import parse_replica_status
 from tests.support.operator.upgraded_fleet import UpgradedFleet
 from tests.support.operator.world import World, failing, set_interference, settled
 

@@ -5,18 +5,18 @@ import copy
 import pytest
 
 from sharedlogkv.api.reasons import Reason
-from sharedlogkv_operator.clients.replicas import ReplicaStatus
 from sharedlogkv_operator.core.children.upgrade import STARTED_LABEL
 from sharedlogkv_operator.core.errors import KafkaUnavailable, KubeRefused
 from sharedlogkv_operator.core.model.pods import read_template_variables
 from tests.support.operator.objects import build_resource, build_topic
+from tests.support.operator.statuses import build_replica_status
 from tests.support.operator.world import World, failing, set_interference, settled
 
 pytestmark = pytest.mark.asyncio
 
 ACCEPT = "sharedlog.dev/accept-topic-loss"
 MAY_LOSE = {"topic": {"allowDataLoss": True}}
-WARNING = ReplicaStatus(True, "Serving", "", 0.0, warnings={Reason.BEGINNING_LOST: "the log begins at 40"})
+WARNING = build_replica_status(warnings={Reason.BEGINNING_LOST: "the log begins at 40"})
 
 
 async def lose_beginning(**spec):

@@ -1,15 +1,16 @@
 """The operator ends no pod that may have the last copy, backs it up once, and says what to do."""
 
 import copy
-from dataclasses import replace
 
 import pytest
+from msgspec import structs
 
-from sharedlogkv_operator.clients.replicas import parse_replica_status
+from sharedlogkv.api.status import MapStatus
 from sharedlogkv_operator.core.errors import KafkaUnavailable, KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.model.conditions import ConditionStatus, parse_conditions
 from tests.support.operator.fakes import never
 from tests.support.operator.jobs import BACKUP, end_job, find_child, run_pod, succeeded
+from tests.support.operator.statuses import parse_replica_status
 from tests.support.operator.world import failing, set_interference, settled
 from tests.unit.operator.scaled_world import KEY, SECONDS, begin
 
@@ -149,7 +150,7 @@ async def test_the_autoscaler_removes_no_pod_even_before_a_pass_has_noticed_the_
         world.wait(SECONDS)
         world.advance_pods()
         statuses = world.replicas.statuses
-        statuses |= {ip: replace(status, is_last_copy=is_last_copy) for ip, status in statuses.items()}
+        statuses |= {ip: structs.replace(status, map=MapStatus(is_last_copy)) for ip, status in statuses.items()}
         await world.loop.sync(KEY)
     assert world.count == count
 

@@ -6,11 +6,11 @@ from datetime import timedelta
 
 import pytest
 
-from sharedlogkv_operator.clients.replicas import parse_replica_status
 from sharedlogkv_operator.core.errors import KafkaBusy, KafkaUnavailable
 from sharedlogkv_operator.core.model.conditions import ConditionStatus, format_time
 from sharedlogkv_operator.core.model.pods import read_template_variables
 from tests.support.operator.objects import build_resource, build_topic
+from tests.support.operator.statuses import parse_replica_status
 from tests.support.operator.world import failing, set_interference, settled
 
 pytestmark = pytest.mark.asyncio

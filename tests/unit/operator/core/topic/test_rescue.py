@@ -4,9 +4,9 @@ import asyncio
 import contextlib
 import itertools
 import json
-from dataclasses import replace
 
 import pytest
+from msgspec import structs
 
 from sharedlogkv_operator.core.errors import KafkaUnavailable, KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.model.pods import read_template_variables
@@ -135,11 +135,11 @@ async def test_the_new_pods_wait_for_the_data_whatever_happens_to_the_write_mode
 async def test_a_store_does_not_move_while_a_replica_accepts_writes():
     world = await held()
     statuses = world.replicas.statuses
-    statuses["10.0.2.1"] = replace(statuses["10.0.2.1"], features=("rescue",))
+    statuses["10.0.2.1"] = structs.replace(statuses["10.0.2.1"], features=("rescue",))
     move(world)
     await world.reconcile()
     assert "accepts writes again" in world.status["rescue"]["problem"]
-    statuses["10.0.2.1"] = replace(statuses["10.0.2.1"], are_writes_stopped=True)
+    statuses["10.0.2.1"] = structs.replace(statuses["10.0.2.1"], writes="Stopped")
     await world.reconcile()
     assert_moved(world)
 

@@ -8,12 +8,13 @@ import random
 
 import pytest
 
-from sharedlogkv_operator.clients.replicas import ReplicaStatus
+from sharedlogkv.api.status import StoreStatus
 from sharedlogkv_operator.core.backup import job_manifests
 from sharedlogkv_operator.core.children import manifests
 from sharedlogkv_operator.core.errors import KubeRefused
 from tests.support.operator.fakes import never
 from tests.support.operator.objects import build_autoscaling
+from tests.support.operator.statuses import build_replica_status
 from tests.support.operator.upgraded_fleet import FRAGILE, UpgradedFleet
 from tests.support.operator.world import failing, set_interference
 
@@ -260,7 +261,9 @@ async def test_memory_grows_in_a_waiting_store():
     }
     fleet = await halt(names="ab", b=memory)
     fleet.kube.pods[-1]["status"]["podIP"] = "10.0.0.1"
-    fleet.replicas.statuses["10.0.0.1"] = ReplicaStatus(True, "Serving", "", 0.0, size_ratio=0.9)
+    fleet.replicas.statuses["10.0.0.1"] = build_replica_status(
+        store=StoreStatus(size_bytes=115 << 20, max_bytes=128 << 20)
+    )
     assert await fleet.run() == "a"
     assert fleet.reached("512Mi") == "b"
 

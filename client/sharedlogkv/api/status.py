@@ -1,0 +1,274 @@
+"""The `/status` document. The replica builds it, and the operator and the kubectl plugin decode it (ADR 56).
+
+A reader may be older or newer than the replica. So a new field needs a default, which stands for a replica that lacks
+it. Unknown fields are ignored, and words such as reasons are strings. A field that is `UNSET` is left out of the JSON.
+"""
+
+from collections.abc import Mapping
+
+import msgspec
+from msgspec import UNSET, UnsetType
+
+
+class _Part(msgspec.Struct, frozen=True, gc=False, rename="camel"):
+    """An object of the document. Its values are immutable and form no cycle, so the garbage collector can ignore it."""
+
+
+class LogStatus(_Part, frozen=True, kw_only=True):
+    """`log`. `id` is None until the replica has opened the log."""
+
+    id: str | None = None
+    partition: int = 0
+    position: int = 0
+    end: int = 0
+    lag_records: int = 0
+    lag_seconds: float
+    unavailable_seconds: float = 0.0
+
+
+class StartStatus(_Part, frozen=True, kw_only=True):
+    """`start`: the latest start. A replica that drops its map starts again."""
+
+    source: str
+    donor: str | None = None
+    phase: str
+    progress: float | None = None
+    seconds: float
+    fallback_reason: str | None = None
+
+    @property
+    def is_done(self) -> bool:
+        """True if the replica has become ready."""
+        return self.phase == "done"
+
+    @property
+    def is_from_peer(self) -> bool:
+        """True if the map comes from a snapshot."""
+        return self.source == "peer"
+
+
+class ReplayStatus(_Part, frozen=True):
+    """`replay`."""
+
+    records: int
+    target: int
+    seconds: float
+    records_per_second: float
+    remaining_seconds: float | None
+
+
+class LeaderStatus(_Part, frozen=True):
+    """`leader`: one replica's view of the election."""
+
+    role: str = ""
+    term: int | None = None
+    name: str | None = None
+    address: str | None = None
+    lease_holds: bool = False
+    refusal: str | None = None
+    claim_failure: str | None = None
+    zone: str | UnsetType = UNSET
+    broker_zone: str | UnsetType | None = UNSET
+    placement: str | UnsetType | None = UNSET
+    handover_cause: str | UnsetType | None = UNSET
+
+    @property
+    def is_leading(self) -> bool:
+        """True if this replica leads, and its lease holds."""
+        return self.role == "leader" and self.lease_holds
+
+
+class OwnershipStatus(_Part, frozen=True):
+    """`ownership`. In a copy of a topic, `topic_id` is the id of the original."""
+
+    owner: str | None = None
+    topic_id: str | None = None
+    store_id: str | None = None
+
+
+class RestoreProgress(_Part, frozen=True):
+    """`restore`."""
+
+    state: str
+    backup_revision: int | None = None
+
+    @property
+    def is_pending(self) -> bool:
+        """True while the store refuses its clients. An unknown state must not count as complete."""
+        return self.state not in ("None", "Finished")
+
+
+class DigestStatus(_Part, frozen=True):
+    """`digest`."""
+
+    state: str | None = None
+
+
+class MapStatus(_Part, frozen=True):
+    """`map`."""
+
+    last_copy: bool = False
+    complete: bool = True
+    detached: bool = False
+
+
+class KeyRef(_Part, frozen=True):
+    """An encryption key, without its bytes. Only the id identifies it; see `sharedlogkv.inputs.topic_keys`."""
+
+    name: str
+    id: str
+
+    def __str__(self) -> str:
+        return f"{self.name} (id {self.id})"
+
+
+class KeysStatus(_Part, frozen=True):
+    """`encryption`. `key` is None while the replica lacks the key for new records."""
+
+    key: KeyRef | None = None
+    loaded_keys: tuple[KeyRef, ...] = ()
+    needed_keys: tuple[KeyRef, ...] = ()
+
+
+class ReportedProblem(_Part, frozen=True):
+    """An item of `warnings` or `refusals`."""
+
+    reason: str
+    message: str
+
+
+class LoadStatus(_Part, frozen=True):
+    """`load`. The counters begin at 0 with the process. `unresumable_streams` is None before 0.5.0."""
+
+    uptime_seconds: float = 0.0
+    cpu_limit: float = 1.0
+    memory_bytes: int | None = None
+    apply_cpu_seconds: float = 0.0
+    applied_records: int = 0
+    applied_bytes: int = 0
+    fetch_wait_seconds: float = 0.0
+    serve_cpu_seconds: float = 0.0
+    write_cpu_seconds: float = 0.0
+    background_cpu_seconds: float = 0.0
+    cpu_wait_seconds: float = 0.0
+    served_requests: int = 0
+    served_writes: int = 0
+    shed_requests: int = 0
+    connections: int = 0
+    refused_connections: int = 0
+    moved_connections: int = 0
+    occupancy: float = 0.0
+    user_occupancy: float = 0.0
+    heaviest_share: float = 0.0
+    pinned_share: float = 0.0
+    unresumable_streams: int | None = None
+
+
+class StoreStatus(_Part, frozen=True):
+    """`store`. `revision` is None for a release without revisions, and `skipped_to` for one that can't skip them."""
+
+    id: str | None = None
+    name: str | None = None
+    revision: int | None = None
+    skipped_to: int | None = None
+    keys: int = 0
+    data_bytes: int = 0
+    size_bytes: int = 0
+    max_bytes: int = 0
+    item_limit_bytes: int | None = None
+    oldest_revision: int = 0
+    history_bytes: int = 0
+    watches: int = 0
+    leases: int = 0
+
+    @property
+    def size_ratio(self) -> float:
+        """The size divided by its limit; 0 if no limit is reported."""
+        return self.size_bytes / self.max_bytes if self.max_bytes else 0.0
+
+    def has_skipped(self, revision: int) -> bool:
+        """Return True if the log has a skip to above `revision`."""
+        return (self.skipped_to or 0) > revision
+
+
+class QuotaStatus(_Part, frozen=True, kw_only=True):
+    """An item of `quotas`. Only a range that is no prefix has `range_end`."""
+
+    prefix: str
+    range_end: str | UnsetType = UNSET
+    used_bytes: int
+    max_bytes: int
+    counting: bool | UnsetType = UNSET
+
+
+class ReplicaStatus(_Part, frozen=True, kw_only=True):
+    """The whole document. Releases before 0.4.0 report no `map`, although they have one."""
+
+    name: str = ""
+    version: str = ""
+    apis: tuple[str, ...] = ()
+    features: tuple[str, ...] = ()
+    write_mode: str = ""
+    ready: bool
+    reason: str
+    message: str
+    log: LogStatus
+    start: StartStatus | None = None
+    replay: ReplayStatus | None = None
+    leader: LeaderStatus = LeaderStatus()
+    ownership: OwnershipStatus | None = None
+    restore: RestoreProgress | None = None
+    digest: DigestStatus = DigestStatus()
+    map: MapStatus | None = None
+    encryption: KeysStatus | UnsetType | None = UNSET
+    writes: str | None = None
+    foreign_records: int = 0
+    warnings: tuple[ReportedProblem, ...] = ()
+    refusals: tuple[ReportedProblem, ...] = ()
+    memory_short: bool = False
+    load: LoadStatus | None = None
+    store: StoreStatus = StoreStatus()
+    quotas: tuple[QuotaStatus, ...] | UnsetType = UNSET
+    quota_count: int | UnsetType = UNSET
+
+    @property
+    def is_last_copy(self) -> bool:
+        """True if the map may have data that the log can't give back."""
+        return self.map is not None and self.map.last_copy
+
+    @property
+    def matches_digest(self) -> bool:
+        """True if the map matches the digest in the log. Only such a replica is a donor."""
+        return self.digest.state == "matches"
+
+    @property
+    def is_writer(self) -> bool:
+        """True if the replica serves, has revisions, and either leads or writes without a leader."""
+        writes = self.leader.is_leading or self.write_mode == "Leaderless"
+        return writes and self.ready and self.store.revision is not None
+
+    @property
+    def are_writes_stopped(self) -> bool:
+        """True if the replica refuses writes for a rescue."""
+        return self.writes in ("Stopping", "Stopped")
+
+
+class Leader(_Part, frozen=True):
+    """The replica that leads: the name of its pod, and its term."""
+
+    name: str
+    term: int
+
+
+def find_leader(statuses: Mapping[str, ReplicaStatus]) -> Leader | None:
+    """Return the leader according to the statuses, which are given by pod name.
+
+    If the leader has answered, only its own report counts, and its lease must hold. Otherwise its followers' reports
+    count. The highest term wins, because a former leader may not have noticed its successor yet.
+    """
+    claims = [
+        Leader(pod if view.is_leading else view.name, view.term)
+        for pod, status in statuses.items()
+        if (view := status.leader).name and view.term is not None and (view.is_leading or view.name not in statuses)
+    ]
+    return max(claims, key=lambda leader: leader.term, default=None)
