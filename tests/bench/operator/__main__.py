@@ -209,11 +209,9 @@ def _build_parser() -> argparse.ArgumentParser:
     return parser
 
 
-def main() -> int:
+def main(arguments: Sequence[str]) -> int:
     """Run the command line, and return the exit status."""
-    options = _build_parser().parse_args()
-    signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))  # asyncio then stops the processes
-    signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell ignores it for a job in the background
+    options = _build_parser().parse_args(arguments)
     status = 0
     try:
         asyncio.run(options.act(options))
@@ -226,4 +224,6 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))  # asyncio then stops the processes
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell ignores it for a job in the background
+    sys.exit(main(sys.argv[1:]))

@@ -25,7 +25,6 @@ import uvloop
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
 from sharedlogkv.inputs.files import Content, load_key_pair
-from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.access.store_secrets import OPERATOR_TOKEN_ENTRY, parse_entries
 from sharedlogkv_replica.aio.tls_transport import create_context
 from tests.bench.errors import BenchError
@@ -33,6 +32,7 @@ from tests.bench.operator.admin_port import AdminConnection, Traffic
 from tests.bench.operator.fleet import NAMESPACE
 from tests.bench.operator.played_store import PlayedStore
 from tests.bench.operator.sample import Sample
+from tests.support.cluster.kubectl import ADMIN_PORT
 from tests.support.cluster.kubernetes import KINDS, MERGE, KubeApi, Manifest, connect, until
 from tests.support.cluster.local_pods import read_environment
 
@@ -112,7 +112,7 @@ class _Player:
                 raise
 
     async def _run_pod(self, pod: Manifest, address: str) -> None:
-        name, store_name = pod["metadata"]["name"], pod["metadata"]["labels"][constants.STORE_LABEL]
+        name, store_name = pod["metadata"]["name"], pod["metadata"]["labels"]["sharedlog.dev/store"]
         if store_name not in self._stores:
             self._stores[store_name] = _build_store(
                 store_name, read_environment(pod, address), is_idle=self._script.is_idle
@@ -127,7 +127,7 @@ class _Player:
             return AdminConnection(build_page, topic=store.topic, token=login.token, traffic=self.traffic)
 
         loop = asyncio.get_running_loop()
-        server = await loop.create_server(accept, address, constants.ADMIN_PORT, ssl=login.context)
+        server = await loop.create_server(accept, address, ADMIN_PORT, ssl=login.context)
         is_new = "podIP" not in pod["status"]
         store.add_replica(name, address, is_new=is_new)
         self.traffic.ports += 1
@@ -145,7 +145,7 @@ class _Player:
             replica = parse_entries(await self._api.get("Secret", NAMESPACE, f"{store_name}-replica"))
             operator = parse_entries(await self._api.get("Secret", NAMESPACE, f"{store_name}-operator"))
         context = create_context(is_server=True)
-        chain, key = (Content(entry, replica[entry]) for entry in (constants.CERTIFICATE_ENTRY, constants.KEY_ENTRY))
+        chain, key = (Content(entry, replica[entry]) for entry in ("tls.crt", "tls.key"))
         load_key_pair(context, chain, key)
         return _Login(context, operator[OPERATOR_TOKEN_ENTRY])
 
@@ -158,7 +158,7 @@ class _Player:
 
 
 def _build_store(name: str, variables: dict[str, str], *, is_idle: bool) -> PlayedStore:
-    topic_id, owner = variables[constants.ENV_TOPIC_ID], variables[constants.ENV_OWNER]
+    topic_id, owner = variables["SLKV_REPLICA_TOPIC_ID"], variables["SLKV_REPLICA_OWNER"]
     return PlayedStore(f"{NAMESPACE}.{name}", topic_id, owner, uuid.uuid5(uuid.NAMESPACE_OID, topic_id).hex, is_idle)
 
 

@@ -8,8 +8,8 @@ from typing import Any, Final
 
 import orjson
 
-from sharedlogkv_operator.core.constants import PEER_PORT
 from tests.bench.operator.sample import Page, Sample
+from tests.support.cluster.kubectl import PEER_PORT
 
 _ELECTION_SECONDS: Final = 3.0
 """The first replicas of a store wait for one leader lease before one of them leads."""

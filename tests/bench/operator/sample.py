@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from sharedlogkv_operator.core.constants import ADMIN_PORT, HTTP_PORT
 from tests.bench.operator.fleet import Fleet
 from tests.bench.operator.process import run_operator
 from tests.support.background import in_background
+from tests.support.cluster.kubectl import ADMIN_PORT, DATA_PORT
 from tests.support.cluster.kubernetes import KubeApi, unique, until
 from tests.support.cluster.local_pods import local_pods, read_admin_credentials
 from tests.support.credentials import Credentials
@@ -62,7 +62,7 @@ async def take_sample(api: KubeApi, kafka: str, operator_command: Sequence[str],
 
 
 def _write_keys(address: str, credentials: Credentials) -> None:
-    with ReplicaClient(address, HTTP_PORT, credentials) as client:
+    with ReplicaClient(address, DATA_PORT, credentials) as client:
         for number in range(_KEYS):
             reply = client.put(b"key-%d" % number, bytes(100))
             assert reply.status < 300, reply

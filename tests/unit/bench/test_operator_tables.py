@@ -1,8 +1,12 @@
 """The operator's tables judge each target by the right runs, and name a baseline that was overloaded."""
 
+import json
+
 import pytest
 
-from tools.generate.operator_performance import format_published, format_targets
+from tests.bench.operator.__main__ import main
+from tools.generate import operator_performance
+from tools.generate.operator_performance import format_targets
 
 CONDITIONS = {"date": "2000-01-01", "machine": "2 cores", "versions": "Kafka 4"}
 
@@ -47,7 +51,10 @@ def test_a_size_that_the_baseline_does_not_hold_is_named(figures, ending):
     assert format_targets(build_results(**figures)).endswith(f"\n\nWith 300 running stores, abc {ending}")
 
 
-def test_the_manual_shows_only_the_runs_of_this_checkout():
-    header, _, cpu, *_ = format_published(build_results()).splitlines()
+def test_the_manual_shows_the_published_runs_of_this_checkout(tmp_path, monkeypatch):
+    (tmp_path / "results").write_text(json.dumps(build_results()))
+    monkeypatch.setattr(operator_performance, "RESULTS", tmp_path / "published")
+    assert main(["publish", f"--results={tmp_path / 'results'}"]) == 0
+    header, _, cpu, *_ = operator_performance.BLOCKS["operator"]().splitlines()
     assert header == "| Stores | 1 running | 100 running | 300 running | 1,000 running | 300 suspended |"
     assert cpu == "| CPU at rest, % of a core |  | 1 | 15 | 13 | 6 |"
