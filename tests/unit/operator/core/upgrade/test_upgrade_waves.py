@@ -143,6 +143,15 @@ async def test_suspended_stores_are_woken_when_the_upgrade_is_proven():
     assert await upgrade(fleet) == [1, 2]
 
 
+async def test_the_pass_that_finds_the_spec_of_a_canary_invalid_wakes_the_next_store():
+    fleet = await TimedFleet.create_stores(2)
+    fleet.label("s1", "true")
+    fleet.change("s1", writeMode="Other")
+    fleet.restart_operator(replica_image="image:2")
+    await fleet.advance(1)
+    assert fleet.list_upgraded() == ["s0"]
+
+
 async def test_the_turn_of_a_woken_store_whose_pass_fails_goes_to_the_next_store():
     fleet = await TimedFleet.create_stores(4)
     fleet.restart_operator(replica_image="image:2", upgrade_max_wave_size=1)
