@@ -72,24 +72,14 @@ Fields:
 
 from typing import Final
 
+from sharedlogkv.api.names import Feature
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.control_records import Ownership, Restore, RestorePhase
 from sharedlogkv_replica.replication.leadership.leader_mode import describe_leader
 from sharedlogkv_replica.replication.replica import VERSION, Replica
 from sharedlogkv_replica.replication.tenants.quota_status import describe_quotas
 
-FEATURES: Final = (
-    "historyStarts",
-    "encryption",
-    "maxTxnOps",
-    "quotas",
-    "readLimit",
-    "rescue",
-    "serviceCertificate",
-    "startFrom",
-    "userManagement",
-    "writeLimit",
-)
+FEATURES: Final = tuple(feature.value for feature in Feature)
 """The settings that earlier releases ignore. The operator reports a store that needs one, if its image lacks it."""
 
 

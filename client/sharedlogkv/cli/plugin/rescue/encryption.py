@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, TypeAlias
 
+from sharedlogkv.api.names import Feature
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.rescue.observation import Observation
 from sharedlogkv.cli.plugin.rescue.progress import Progress
@@ -63,7 +64,7 @@ def plan_encryption(progress: Progress, seen: Observation, secrets: Secrets) -> 
     statuses = {} if progress.has_switched else seen.statuses  # after the switch, old pods may still answer
     if progress.wanted_key:
         _require_usable_key(progress, secrets)
-        if old := [pod for pod, status in statuses.items() if "encryption" not in status.get("features", ())]:
+        if old := [pod for pod, status in statuses.items() if Feature.ENCRYPTION not in status.get("features", ())]:
             problem = f"{min(old)} is of an earlier release, which can't encrypt"
             advice = "upgrade the store first, or remove spec.encryption"
             raise CommandFailed(f"{problem}; {advice}", ExitStatus.CONDITION_FAILED)
