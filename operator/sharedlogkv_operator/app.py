@@ -79,10 +79,9 @@ class Operator:
             cluster_name=config.cluster_name,
             reload=load_configuration,
         )
-        # An unreachable Kafka cluster may block at most half of the workers.
         self._kafka = KafkaPool(
             lambda servers, login: ConfluentAdmin(servers, metrics=self._metrics, login=login),
-            borrowers_limit=max(1, config.workers // 2),
+            borrowers_limit=config.workers,
         )
         self._replicas = HttpReplicaClient()
         scaling_registry = ScalingRegistry()
@@ -103,6 +102,8 @@ class Operator:
             workers=config.workers,
             resync_seconds=config.resync_seconds,
             chance=random.random,
+            find_cluster=lambda key: self._watcher.clusters.get(key, key),
+            is_watched=cache.is_synced,
         )
         self._autoscaling = AutoscalingLoop(
             self._kube,
@@ -111,6 +112,7 @@ class Operator:
             reporter=Reporter(self._kube, scaling_registry=scaling_registry, instance=instance, now=_now),
             metrics=self._metrics,
             enqueue=self._controller.queue.add,
+            find_recent_statuses=self._controller.find_recent_statuses,
             now=_now,
         )
         self._watcher = Watcher(

@@ -148,7 +148,11 @@ class Config:
     http_host: str = declare("", str, "Address to listen on.", default_meaning="all interfaces")
     http_port: int = declare("8081", _whole_number(0, 65535), "Port of /healthz, /readyz and /metrics.")
     log_level: str = declare("info", partial(parse_word, words=LOG_LEVELS), "One of debug, info, warning and error.")
-    workers: int = declare("8", _whole_number(1, 256), "Number of resources that are reconciled at the same time.")
+    workers: int = declare(
+        "8",
+        _whole_number(1, 256),
+        "Number of resources that are reconciled at the same time. Those of one Kafka get three quarters at most.",
+    )
     resync_seconds: float = declare(
         "15",
         _duration(1, 3600),

@@ -41,12 +41,14 @@ class Metrics:
         )
 
         self.reconciles = self._counter(
-            "reconcile", "Completed passes, by result: success, requeue (checked again soon), error.", "result"
+            "reconcile",
+            "Completed passes and checks, by result: success, requeue (checked again soon), error.",
+            "result",
         )
         self.reconcile_errors = self._counter("reconcile_errors", "Passes that failed and are repeated.")
         self.reconcile_seconds = Histogram(
             f"{PREFIX}reconcile_duration_seconds",
-            "Duration of passes.",
+            "Duration of passes, without the checks of settled stores.",
             buckets=DURATION_BUCKETS,
             registry=self.registry,
         )

@@ -136,14 +136,20 @@ class Cache:
 
     def __init__(self) -> None:
         self._indices: dict[tuple[str, str | None], Index] = {}
+        self._kinds: set[str] = set()
         self._min_versions: dict[ObjectKey, int | _UnknownVersion] = {}
         self._secrets: dict[ObjectKey, bytes | _UnknownVersion] = {}  # JSON, with null for a missing Secret
         self._topic_users: dict[str, tuple[ObjectKey, ...]] = {}
 
     def add_index(self, kind: str, namespace: str | None) -> Index:
         """Return a new index for a watch to fill. The namespace None stands for the whole cluster."""
+        self._kinds.add(kind)
         index = self._indices[kind, namespace] = Index()
         return index
+
+    def is_synced(self, namespace: str) -> bool:
+        """Return True if events report each change in the namespace."""
+        return all(index.is_synced for kind in self._kinds if (index := self._find_index(kind, namespace)))
 
     async def get(self, key: ObjectKey, fetch: Fetch, *, fresh: bool = False) -> JsonObject | None:
         """Return a store, a child or a Secret. It is at least as new as all finished reads and writes of it."""

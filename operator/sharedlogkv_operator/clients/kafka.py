@@ -9,7 +9,7 @@ import contextlib
 import functools
 import ssl
 from collections.abc import AsyncIterator, Mapping, Sequence
-from typing import Final, Protocol
+from typing import Final, NamedTuple, Protocol
 
 from confluent_kafka import KafkaError
 
@@ -18,7 +18,8 @@ from sharedlogkv.inputs.addresses import parse_brokers
 from sharedlogkv.inputs.files import UnusableFile
 from sharedlogkv.kafka.admin.client import Admin, list_acls
 from sharedlogkv.kafka.admin.errors import AdminError, ConnectionRejected, NoCredentials, RequestFailed
-from sharedlogkv.kafka.admin.queries import Boundary
+from sharedlogkv.kafka.admin.overview import OVERVIEW_LIMIT, find_offsets
+from sharedlogkv.kafka.admin.queries import Boundary, Config
 from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv.kafka.cluster.confirmation import Unconfirmed
 from sharedlogkv.kafka.cluster.credentials import Credentials
@@ -78,6 +79,14 @@ TRANSIENT_ERRORS: Final = frozenset(
 """Broker errors that a retry can cure. All other broker errors are refusals."""
 
 
+class ListedTopic(NamedTuple):
+    """A topic, and the offsets of its partition 0 if its leader has told them."""
+
+    topic: ObservedTopic
+    first_offset: int | None = None
+    end_offset: int | None = None
+
+
 class KafkaAdmin(Protocol):
     """The topic operations of a Kafka cluster. A failed call raises `KafkaUnavailable` or `KafkaRefused`."""
 
@@ -87,6 +96,10 @@ class KafkaAdmin(Protocol):
         The topic with `bound_id` counts as missing or replaced only once the brokers have agreed on that for seconds.
         Later calls for offsets and settings apply only to the topic that this call has returned.
         """
+        ...
+
+    async def list_topics(self, names: Sequence[str]) -> dict[str, ListedTopic]:
+        """Returns these topics with few requests, and without confirming an answer. It leaves out unreadable ones."""
         ...
 
     async def read_first_offset(self, name: str) -> int | None:
@@ -192,13 +205,18 @@ class ConfluentAdmin:
                 reason=Reason.KAFKA_UNSUPPORTED,
             )
         self._described_ids[name] = description.topic_id
-        return ObservedTopic(
-            id=description.topic_id,
-            partitions=len(description.partitions),
-            replication_factor=len(description.partitions[0].replicas) if 0 in description.partitions else 0,
-            config={key: value or "" for key, value in config.items()},
-            acls=list_acls(description) or None,
-        )
+        return _build_topic(description, config)
+
+    async def list_topics(self, names: Sequence[str]) -> dict[str, ListedTopic]:
+        """See `KafkaAdmin`."""
+        described: dict[str, tuple[Metadata, Config]] = {}
+        for start in range(0, len(names), OVERVIEW_LIMIT):
+            async with self._request("list_topics"):
+                described |= await self._admin.describe_topics(names[start : start + OVERVIEW_LIMIT])
+        async with self._request("list_offsets"):
+            descriptions = {name: description for name, (description, _) in described.items()}
+            offsets = await find_offsets(self._admin.brokers, descriptions, timeout_seconds=OFFSET_SECONDS)
+        return {name: ListedTopic(_build_topic(*each), *offsets.get(name, ())) for name, each in described.items()}
 
     async def read_first_offset(self, name: str) -> int | None:
         """See `KafkaAdmin`."""
@@ -353,6 +371,16 @@ class ConfluentAdmin:
         if error.code == KafkaError._INVALID_ARG or (error.code > 0 and error.code not in TRANSIENT_ERRORS):
             return KafkaRefused(message)
         return KafkaUnavailable(message)
+
+
+def _build_topic(description: Metadata, config: Config) -> ObservedTopic:
+    return ObservedTopic(
+        id=description.topic_id,
+        partitions=len(description.partitions),
+        replication_factor=len(description.partitions[0].replicas) if 0 in description.partitions else 0,
+        config={key: value or "" for key, value in config.items()},
+        acls=list_acls(description) or None,
+    )
 
 
 def _build_secret_error(error: Exception) -> KafkaRefused:

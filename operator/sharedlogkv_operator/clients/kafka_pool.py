@@ -1,7 +1,6 @@
-"""Shares Kafka admin clients between passes, and keeps a dead cluster from blocking all workers.
+"""Shares Kafka admin clients between passes, and lets the users of a dead cluster fail fast.
 
-Only a limited number of passes may use one cluster at a time, across all logins. Further passes get `KafkaBusy` and are
-retried shortly.
+Only a limited number of borrowers may use one cluster at a time, across all logins. Further borrowers wait.
 
 A timeout opens a circuit breaker: the cluster is left alone for `PAUSE_SECONDS`. Then one pass probes it while the
 others fail fast. A login that never worked blocks only itself. For example, plain text on a TLS port also times out,
@@ -12,6 +11,7 @@ the least recently used client is closed first.
 """
 
 import asyncio
+import weakref
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import dataclass, field
@@ -53,7 +53,6 @@ class KafkaClusters(Protocol):
         """Yields an admin client for this cluster and login.
 
         Raises:
-            KafkaBusy: on entry, if too many passes are using the cluster.
             KafkaTimeout: on entry, if another pass has just had a timeout.
         """
         ...
@@ -100,12 +99,13 @@ class KafkaPool:
 
         Args:
             open_admin: creates a client for the given bootstrap servers and login. Must not block.
-            borrowers_limit: the most passes that may use one cluster at a time, across all logins.
+            borrowers_limit: the most borrowers that may use one cluster at a time, across all logins.
             clients_limit: the most idle clients that stay open. Clients in use do not count.
             idle_seconds: a client is closed after it has been unused for this time.
         """
         self._open_admin = open_admin
         self._borrowers_limit = borrowers_limit
+        self._places: weakref.WeakValueDictionary[str, asyncio.Semaphore] = weakref.WeakValueDictionary()
         self._clients_limit = clients_limit
         self._idle_seconds = idle_seconds
         self._clusters: dict[str, _CircuitBreaker] = {}
@@ -115,11 +115,15 @@ class KafkaPool:
     @asynccontextmanager
     async def borrow(self, bootstrap_servers: str, login: StoreLogin = NO_LOGIN) -> AsyncIterator[KafkaAdmin]:
         """See `KafkaClusters`."""
+        places = self._places.setdefault(bootstrap_servers, asyncio.Semaphore(self._borrowers_limit))
+        async with places, self._lend(bootstrap_servers, login) as admin:
+            yield admin
+
+    @asynccontextmanager
+    async def _lend(self, bootstrap_servers: str, login: StoreLogin) -> AsyncIterator[KafkaAdmin]:
         loop = asyncio.get_running_loop()
         cluster = self._clusters.setdefault(bootstrap_servers, _CircuitBreaker())
         cluster.check(loop.time())
-        if cluster.borrowers >= self._borrowers_limit:
-            raise KafkaBusy(f"{cluster.borrowers} resources are already using {bootstrap_servers}")
         client = self._clients.get((bootstrap_servers, login))
         if client is None:
             client = _PooledClient(admin=self._open_admin(bootstrap_servers, login))
@@ -205,11 +209,7 @@ class KafkaAccess:
             KafkaUnavailable: if the context lasts longer than `BORROW_SECONDS`.
             KubeUnavailable: on entry, if the API server does not answer.
         """
-        try:
-            login = await self._logins.read(resource, fresh=False)
-        except KafkaRefused:
-            login = await self._logins.read(resource, fresh=True)
-        servers = resource.spec.kafka.bootstrap_servers
+        servers, login = resource.spec.kafka.bootstrap_servers, await self.read_login(resource)
         try:
             async with asyncio.timeout(BORROW_SECONDS), self._clusters.borrow(servers, login) as admin:
                 yield admin
@@ -220,6 +220,13 @@ class KafkaAccess:
         except TimeoutError as error:
             text = f"the requests to {servers} took longer than {BORROW_SECONDS:g} s in total"
             raise KafkaUnavailable(text) from error
+
+    async def read_login(self, resource: Resource) -> StoreLogin:
+        """Returns the store's credentials. Raises as `borrow` does on entry."""
+        try:
+            return await self._logins.read(resource, fresh=False)
+        except KafkaRefused:
+            return await self._logins.read(resource, fresh=True)
 
     async def describe_ignored_settings(self, resource: Resource) -> str:
         """Returns a message with the settings of the store's `client.properties` that have no effect, or empty text.

@@ -10,11 +10,12 @@ operator starts with a warm-up and continues from the current count.
 
 import asyncio
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Final
 
+from sharedlogkv.api.status import ReplicaStatus
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.clients.replicas import ReplicaClient
 from sharedlogkv_operator.core import constants
@@ -52,6 +53,8 @@ from sharedlogkv_operator.reconcile.report import Reporter
 SYNC_SECONDS: Final = 5.0
 QUIET_SYNC_SECONDS: Final = 30.0
 """The period for a store that is not autoscaled, while none of its replicas is busy."""
+RECENT_SECONDS: Final = 20.0
+"""The sync of such a store takes the statuses from its last check, if they are at most this old."""
 SYNC_TIMEOUT_SECONDS: Final = 30.0
 """The deadline of one sync. Each request in it has a shorter deadline."""
 REFRESH_SECONDS: Final = 60.0
@@ -95,6 +98,7 @@ class AutoscalingLoop:
         metrics: Metrics,
         enqueue: Callable[[str], None],
         now: Callable[[], datetime],
+        find_recent_statuses: Callable[[str, float], Mapping[str, ReplicaStatus] | None] = lambda key, seconds: None,
     ) -> None:
         """Creates the loop. `run` starts it.
 
@@ -106,6 +110,7 @@ class AutoscalingLoop:
             metrics: counts syncs and scalings.
             enqueue: queues a pass for a store.
             now: returns the time, with a time zone.
+            find_recent_statuses: returns the statuses that were read from a store's replicas within some seconds.
         """
         self._kube = kube
         self._replica_client = replica_client
@@ -114,6 +119,7 @@ class AutoscalingLoop:
         self._metrics = metrics
         self._enqueue = enqueue
         self._now = now
+        self._find_recent_statuses = find_recent_statuses
         self._stores: dict[str, _TrackedStore] = {}
         self._ticked_at = time.monotonic()
 
@@ -133,7 +139,10 @@ class AutoscalingLoop:
         """Syncs all stores concurrently. Never raises."""
         keys = self._registry.keys
         self._stores = {key: tracked for key, tracked in self._stores.items() if key in keys}
-        await asyncio.gather(*(self._try_sync(key) for key in keys))
+        async with asyncio.TaskGroup() as group:
+            for key in keys:
+                group.create_task(self._try_sync(key))
+                await asyncio.sleep(0)  # A thousand syncs in one turn of the event loop would hold up the passes.
 
     async def _try_sync(self, key: str) -> None:
         """Syncs one store and logs any failure. The next round tries again."""
@@ -156,6 +165,11 @@ class AutoscalingLoop:
             OperatorError: a request to the API server failed.
         """
         namespace, _, name = key.partition("/")
+        known = self._stores.get(key)
+        is_busy = known is not None and (known.balance.is_busy or known.balance.is_moving)
+        is_quiet = not (is_busy or self._registry.is_autoscaled(key))
+        if is_quiet and known is not None and self._now().timestamp() - known.observed_at < QUIET_SYNC_SECONDS:
+            return
         body = await self._kube.get_resource(namespace, name)
         resource = None if body is None else parse_resource(body)
         if body is None or resource is None or not _needs_sync(resource):
@@ -167,15 +181,13 @@ class AutoscalingLoop:
         tracked = self._track(resource)
         if not resource.spec.is_autoscaled:
             tracked.state, tracked.published = State(), None
-            is_quiet = not (tracked.balance.is_busy or tracked.balance.is_moving)
-            if is_quiet and self._now().timestamp() - tracked.observed_at < QUIET_SYNC_SECONDS:
-                return
         deployment = await self._kube.get_child("Deployment", namespace, name)
         replicas = None if deployment is None else read_replicas(deployment)
         if deployment is None or replicas is None or not is_owned(deployment, resource.identity):
             return
         tracked.observed_at = self._now().timestamp()
-        observed = await tracked.observer.observe(resource, replicas=replicas)
+        recent = self._find_recent_statuses(key, RECENT_SECONDS) if is_quiet else None
+        observed = await tracked.observer.observe(resource, replicas=replicas, statuses=recent)
         if observed.has_last_copy:
             self._enqueue(key)  # No pass has noticed it yet.
             return

@@ -1,7 +1,7 @@
 """Reads the autoscaler's input: a store's pods, their zones and their load, and the routing of its Service."""
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final
@@ -43,15 +43,18 @@ class LoadObserver:
         self._node_zones: dict[str, str] = {}
         self._listed_at = self._pause_seconds = 0.0
 
-    async def observe(self, resource: Resource, *, replicas: int) -> ObservedStore:
-        """Returns the store's pods and their samples, which are read concurrently."""
+    async def observe(
+        self, resource: Resource, *, replicas: int, statuses: Mapping[str, ReplicaStatus] | None = None
+    ) -> ObservedStore:
+        """Returns the store's pods and their samples. Without `statuses`, it asks the replicas concurrently."""
         identity = resource.identity
         listed = await self._kube.list_pods(identity.namespace, build_selector_text(identity))
         pods = await self._add_zones(identity, view_pods(listed, deployment_name=identity.name))
         service = await self._kube.get_child("Service", identity.namespace, identity.name)
         login = await read_replica_login(self._kube, identity)
-        answers = await asyncio.gather(*(self._read_status(pod, login) for pod in pods))
-        statuses = {pod.name: status for pod, status in zip(pods, answers, strict=True) if status is not None}
+        if statuses is None:
+            answers = await asyncio.gather(*(self._read_status(pod, login) for pod in pods))
+            statuses = {pod.name: status for pod, status in zip(pods, answers, strict=True) if status is not None}
         leader = find_leader(statuses)
         now = self._now()
         observed = tuple(

@@ -14,13 +14,16 @@ Invariants:
 2. A key that is added during its pass gets another pass.
 3. If a key has several delays, the earliest one applies.
 4. Changed keys (`add`) go before due keys (`add_after`), so regular checks do not delay changes. After
-   `CHANGES_IN_A_ROW` changed keys, one due key gets its turn. Each group is first in, first out.
+   `CHANGES_IN_A_ROW` changed keys, one due key gets its turn. Each lane is first in, first out.
+5. At most `group_limit` keys of one group run at a time. Its other keys keep their places, and occupy no worker.
 """
 
 import asyncio
+from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Final
+from itertools import chain
+from typing import Final, NamedTuple
 
 CHANGES_IN_A_ROW: Final = 8
 BACKOFF_FACTOR: Final = 2.0
@@ -45,6 +48,11 @@ class Backoff:
         return delay * (1 - JITTER * chance)
 
 
+class _Run(NamedTuple):
+    group: str
+    has_changed: bool
+
+
 class WorkQueue:
     """Keys to be reconciled, each by one worker at a time."""
 
@@ -53,6 +61,8 @@ class WorkQueue:
         *,
         backoff: Backoff,
         chance: Callable[[], float],
+        find_group: Callable[[str], str] = lambda key: key,
+        group_limit: int = 1,
         on_add: Callable[[], None] = lambda: None,
         on_retry: Callable[[], None] = lambda: None,
     ) -> None:
@@ -61,6 +71,8 @@ class WorkQueue:
         Args:
             backoff: delay of failing keys.
             chance: returns a random number from 0 to 1.
+            find_group: returns the group of a key.
+            group_limit: the most running keys of one group.
             on_add: called when a key begins to wait.
             on_retry: called when a key gets a back-off.
         """
@@ -72,6 +84,9 @@ class WorkQueue:
         self._due: dict[str, float] = {}
         self._changes_in_a_row = 0
         self._running: dict[str, float] = {}  # The values are the start times.
+        self._find_group = find_group
+        self._group_limit = group_limit
+        self._runs: dict[str, _Run] = {}
         self._dirty: dict[str, None] = {}
         self._delayed: dict[str, asyncio.TimerHandle] = {}
         self._failures: dict[str, int] = {}
@@ -123,7 +138,7 @@ class WorkQueue:
         Raises:
             QueueStopped: the queue was stopped.
         """
-        while not self._changed and not self._due:
+        while (key := self._find_next()) is None:
             if self._is_stopped:
                 raise QueueStopped
             waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -137,19 +152,20 @@ class WorkQueue:
             finally:
                 if waiter in self._waiters:
                     self._waiters.remove(waiter)
-        if self._is_stopped:
-            raise QueueStopped
-        takes_changed = self._changed and (not self._due or self._changes_in_a_row < CHANGES_IN_A_ROW)
-        self._changes_in_a_row = self._changes_in_a_row + 1 if takes_changed else 0
-        lane = self._changed if takes_changed else self._due
-        key = next(iter(lane))
-        del lane[key]
-        self._running[key] = self._clock()
+        has_changed = key in self._changed
+        self._changes_in_a_row = self._changes_in_a_row + 1 if has_changed else 0
+        del (self._changed if has_changed else self._due)[key]
+        self._running[key], self._runs[key] = self._clock(), _Run(self._find_group(key), has_changed)
         return key
+
+    def has_changed(self, key: str) -> bool:
+        """Return True if a running key was added as changed, and False if only its delay has ended."""
+        return self._runs[key].has_changed
 
     def done(self, key: str) -> None:
         """End the key's pass. A dirty key is added again."""
-        del self._running[key]
+        del self._running[key], self._runs[key]
+        self._wake_one()  # Its group has room again.
         if key in self._dirty:
             del self._dirty[key]
             self.add(key)
@@ -182,6 +198,11 @@ class WorkQueue:
     def longest_run_seconds(self) -> float:
         """Age of the oldest running pass, or 0."""
         return self._age(self._running)
+
+    def _find_next(self) -> str | None:
+        running = Counter(run.group for run in self._runs.values())
+        lanes = (self._changed, self._due) if self._changes_in_a_row < CHANGES_IN_A_ROW else (self._due, self._changed)
+        return next((key for key in chain(*lanes) if running.get(self._find_group(key), 0) < self._group_limit), None)
 
     def _add_delayed(self, key: str) -> None:
         del self._delayed[key]

@@ -109,6 +109,7 @@ class Watcher:
             metrics: counts kopf's requests.
         """
         self.has_connected = False
+        self.clusters: dict[str, str] = {}  # the bootstrap servers of each store
         self._namespaces = namespaces
         self._kinds = (*WATCHED_KINDS, "PodMonitor") if has_pod_monitors else WATCHED_KINDS
         self._cache = cache
@@ -181,6 +182,9 @@ class Watcher:
     def _handle_store(self, metadata: ObjectMeta, body: JsonObject, event_type: str | None) -> None:
         key = f"{metadata.namespace}/{metadata.name}"
         self._cache.add_topic_user(metadata.namespace, metadata.name, read_store_topics(body))
+        self.clusters[key] = str(get_object(body, "spec", "kafka").get("bootstrapServers"))
+        if event_type == "DELETED":
+            del self.clusters[key]
         if self._changes.is_new(key, event_type, get_object(body, "metadata")):
             self._track_secrets(key, set() if event_type == "DELETED" else _find_secrets(body))
             self._enqueue(key)

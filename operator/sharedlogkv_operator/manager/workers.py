@@ -1,18 +1,19 @@
 """The workers, which take keys (`namespace/name`) from the queue and run passes.
 
-Every pass schedules the next pass of its store: after the resync interval, or after a back-off if it failed.
+Every pass schedules the next turn of its store: after the resync interval, or after a back-off if it failed. A settled
+store gets a check in that turn, and a pass only after a change or as a safeguard (`reconcile.settled`).
 """
 
 import asyncio
-import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from contextlib import aclosing
 from typing import Final
 
+from sharedlogkv.api.status import ReplicaStatus
 from sharedlogkv_operator.core.errors import OperatorError
-from sharedlogkv_operator.core.model.backup_status import Backup
-from sharedlogkv_operator.core.model.conditions import Condition
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.manager.queue import Backoff, QueueStopped, WorkQueue
+from sharedlogkv_operator.manager.settled_stores import Entry, SettledStores
 from sharedlogkv_operator.metrics import Metrics
 from sharedlogkv_operator.reconcile.reconciler import Reconciler
 from sharedlogkv_operator.reconcile.schedule import Result
@@ -26,6 +27,12 @@ STUCK_SECONDS: Final = 120.0
 
 RESYNC_JITTER: Final = 0.2
 
+SAFEGUARD_CHECKS: Final = 40
+"""A settled store gets a pass after about this many checks, in case that a change went unnoticed."""
+
+CLUSTER_SHARE: Final = 0.75
+"""The share of the workers that the stores of one Kafka cluster may occupy, so that a dead one delays no others."""
+
 
 class Controller:
     """A work queue and its workers."""
@@ -38,6 +45,8 @@ class Controller:
         workers: int,
         resync_seconds: float,
         chance: Callable[[], float],
+        find_cluster: Callable[[str], str] = lambda key: key,
+        is_watched: Callable[[str], bool] = lambda namespace: True,
     ) -> None:
         """Create the controller in the running event loop.
 
@@ -45,19 +54,31 @@ class Controller:
             reconciler: runs the passes.
             metrics: counts the passes.
             workers: maximum number of concurrent passes.
-            resync_seconds: average interval between the passes of an unchanged store.
+            resync_seconds: average interval between the turns of an unchanged store.
             chance: returns a random number from 0 to 1.
+            find_cluster: returns the Kafka cluster of a store.
+            is_watched: returns True if events report each change in a namespace.
         """
         self.queue = WorkQueue(
-            backoff=BACKOFF, chance=chance, on_add=metrics.queue_adds.inc, on_retry=metrics.queue_retries.inc
+            backoff=BACKOFF,
+            chance=chance,
+            find_group=find_cluster,
+            group_limit=max(1, int(workers * CLUSTER_SHARE)),
+            on_add=metrics.queue_adds.inc,
+            on_retry=metrics.queue_retries.inc,
         )
         self._reconciler = reconciler
         self._metrics = metrics
         self._workers = workers
         self._resync_seconds = resync_seconds
         self._chance = chance
-        self._conditions: dict[str, tuple[Condition, ...]] = {}
-        self._backups: dict[str, Backup | None] = {}
+        self._is_watched = is_watched
+        self._results: dict[str, Result] = {}
+        self._settled = SettledStores(
+            reconciler.list_topics,
+            choose_interval=lambda: self._add_jitter(resync_seconds),
+            wake=lambda key: self.queue.add_after(key, 0),  # Edits go first if a thousand stores wake.
+        )
         self._clock = asyncio.get_running_loop().time
         self._ticked_at = self._clock()
 
@@ -67,7 +88,7 @@ class Controller:
         Raises:
             ExceptionGroup: a bug outside a pass ended a worker. The other workers are cancelled.
         """
-        async with asyncio.TaskGroup() as group:
+        async with aclosing(self._settled), asyncio.TaskGroup() as group:
             for _ in range(self._workers):
                 group.create_task(self._work())
 
@@ -84,15 +105,21 @@ class Controller:
         if min(self.queue.oldest_wait_seconds, silence) > STUCK_SECONDS:
             return f"a resource has waited for {self.queue.oldest_wait_seconds:.0f} s"
         # Every store is checked regularly, so passes must keep ending while a store exists.
-        if self._conditions and silence > max(STUCK_SECONDS, 2 * self._resync_seconds):
+        if self._results and silence > max(STUCK_SECONDS, 2 * self._resync_seconds):
             return f"no reconcile has ended for {silence:.0f} s"
         return None
 
     def update_gauges(self) -> None:
         """Update the gauges."""
         self._metrics.set_queue_gauges(self.queue.depth, self.queue.oldest_wait_seconds, self.queue.longest_run_seconds)
-        self._metrics.set_store_conditions(self._conditions)
-        self._metrics.set_last_backups(self._backups)
+        self._metrics.set_store_conditions({key: each.conditions or () for key, each in self._results.items()})
+        self._metrics.set_last_backups({key: each.last_backup for key, each in self._results.items()})
+
+    def find_recent_statuses(self, key: str, max_age_seconds: float) -> Mapping[str, ReplicaStatus] | None:
+        """Return the replicas' statuses from the last check of a settled store, unless it is older."""
+        entry = self._settled.get(key)
+        is_recent = entry is not None and self._clock() - entry.checked_at <= max_age_seconds
+        return replicas.statuses if entry and is_recent and (replicas := entry.store.outcome.replicas) else None
 
     async def _work(self) -> None:
         while True:
@@ -100,17 +127,46 @@ class Controller:
                 key = await self.queue.get()
             except QueueStopped:
                 return
-            started = time.monotonic()
             try:
-                self._schedule_next(key, await self._run_pass(key))
+                self._schedule_next(key, await self._take_turn(key))
             finally:
                 self._ticked_at = self._clock()
-                self._metrics.reconcile_seconds.observe(time.monotonic() - started)
                 self.queue.done(key)
+            await asyncio.sleep(0)  # A check may not have waited for anything.
 
-    async def _run_pass(self, key: str) -> Result | None:
-        """Run one pass. Return None if it failed."""
+    async def _take_turn(self, key: str) -> Result | None:
+        """Run a check if that is enough, and otherwise a pass. Return None after a failure."""
         namespace, _, name = key.partition("/")
+        entry = self._settled.get(key) if self._is_watched(namespace) and not self.queue.has_changed(key) else None
+        if entry is not None and entry.checks_left and (result := await self._check(key, entry)) is not None:
+            return result
+        self._settled.remove(key)
+        with self._metrics.reconcile_seconds.time():
+            result = await self._run_pass(key, namespace, name)
+        if result is not None and result.settled is not None:
+            checks = round(SAFEGUARD_CHECKS * (0.5 + self._chance()))
+            self._settled.add(key, Entry(result.settled, self._clock(), checks))
+        return result
+
+    async def _check(self, key: str, entry: Entry) -> Result | None:
+        """Run a check. Return None if a pass is needed, which also reports any failure of the check."""
+        entry.checks_left -= 1
+        try:
+            async with asyncio.timeout(PASS_SECONDS / 2):
+                result = await self._reconciler.check(self._results[key])
+        except (OperatorError, TimeoutError):
+            return None
+        except Exception as error:  # noqa: BLE001 -- the supervising loop: a bug in one check must not end the others
+            log.exception("a check failed because of a bug", error, resource=key)
+            return None
+        if result is None or result.settled is None:
+            self._settled.remove(key)
+        else:
+            entry.store, entry.checked_at = result.settled, self._clock()
+        return result
+
+    async def _run_pass(self, key: str, namespace: str, name: str) -> Result | None:
+        """Run one pass. Return None if it failed."""
         try:
             async with asyncio.timeout(PASS_SECONDS):
                 return await self._reconciler.reconcile(namespace, name)
@@ -132,7 +188,7 @@ class Controller:
             log.exception("the bug is not shown in the status", second, resource=key)
 
     def _schedule_next(self, key: str, result: Result | None) -> None:
-        """Count the result and schedule the next pass."""
+        """Count the result and schedule the next turn."""
         if result is None:
             self._metrics.reconciles.labels("error").inc()
             self._metrics.reconcile_errors.inc()
@@ -141,12 +197,10 @@ class Controller:
         if result.conditions is None:
             self._metrics.reconciles.labels("success").inc()
             self._metrics.topics_kept.inc(result.has_kept_topic)
-            self._conditions.pop(key, None)
-            self._backups.pop(key, None)
+            self._results.pop(key, None)
             self.queue.forget(key)
             return
-        self._conditions[key] = result.conditions
-        self._backups[key] = result.last_backup
+        self._results[key] = result
         if result.backs_off:
             self._metrics.reconciles.labels("requeue").inc()
             self.queue.add_backed_off(key)
@@ -154,6 +208,8 @@ class Controller:
         self._metrics.reconciles.labels("success" if result.after_seconds is None else "requeue").inc()
         if result.was_tried:
             self.queue.forget(key)
-        seconds = self._resync_seconds if result.after_seconds is None else result.after_seconds
-        # The jitter spreads the passes of stores that were created together.
-        self.queue.add_after(key, seconds * (1 + RESYNC_JITTER * (2 * self._chance() - 1)))
+        self.queue.add_after(key, self._add_jitter(result.after_seconds or self._resync_seconds))
+
+    def _add_jitter(self, seconds: float) -> float:
+        """Vary a delay, to spread the turns of stores that were created together."""
+        return seconds * (1 + RESYNC_JITTER * (2 * self._chance() - 1))

@@ -33,6 +33,7 @@ from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.children import describe_conflict, describe_failure
 from sharedlogkv_operator.reconcile.client_reports import CheckedSecrets, ClientReports
 from sharedlogkv_operator.reconcile.schedule import SOON_SECONDS
+from sharedlogkv_operator.reconcile.settled import AccessInputs
 
 TOKEN_BYTES: Final = 32
 ISSUER_REFRESH: Final = timedelta(seconds=60)
@@ -54,6 +55,7 @@ class AccessResult:
         is_waiting: True if the step has more to do after some time.
         client_trust: the CAs that clients must trust; None if they are unknown.
         events: the event about a change of these CAs.
+        inputs: None if the Secrets could not be read.
     """
 
     problem: Finding | None
@@ -62,6 +64,7 @@ class AccessResult:
     is_waiting: bool = False
     client_trust: ClientTrust | None = None
     events: tuple[Event, ...] = ()
+    inputs: AccessInputs | None = None
 
     def add_to(self, outcome: Outcome) -> Outcome:
         """Return the outcome with this result."""
@@ -109,7 +112,12 @@ class AccessStep:
             is_waiting=is_delivering or secrets.is_rotating,
             client_trust=trust,
             events=describe_ca_change(secrets, trust),
+            inputs=AccessInputs(secrets.issuer, checked.until),
         )
+
+    async def is_current(self, resource: Resource, inputs: AccessInputs) -> bool:
+        """Return True if `reconcile` would have the same result with unchanged Secrets."""
+        return self._now() < inputs.valid_until and await self._read_issuer(resource) == inputs.issuer
 
     async def plan(self, resource: Resource) -> tuple[list[str], Finding | None]:
         """Return the pending changes without their content, and `AccessResult.unusable`.
@@ -163,7 +171,7 @@ class AccessStep:
                 log.warning("Secrets are not stored as written; check the admission webhooks", resource=identity.key)
 
     async def _read(self, resource: Resource, *, fresh: bool) -> StoreSecrets:
-        issuer = await self._read_issuer() if resource.spec.access.has_service_accounts else None
+        issuer = await self._read_issuer(resource)
         identity = resource.identity
         live = {name: await self._read_secret(identity, name, fresh=fresh) for name in resource.access_secret_names}
         if (operator_secret := live[identity.name_secret(SecretRole.OPERATOR)]) is not None:
@@ -192,8 +200,10 @@ class AccessStep:
             log.warning("a Secret can't be read, and counts as missing", resource=identity.key, error=str(error))
             return None
 
-    async def _read_issuer(self) -> Issuer | None:
-        """Return the latest issuer that this process could read."""
+    async def _read_issuer(self, resource: Resource) -> Issuer | None:
+        """Return the latest issuer that this process could read; None for a store without service accounts."""
+        if not resource.spec.access.has_service_accounts:
+            return None
         async with self._issuer_lock:
             if self._issuer_asked_at is None or abs(self._now() - self._issuer_asked_at) >= ISSUER_REFRESH:
                 try:

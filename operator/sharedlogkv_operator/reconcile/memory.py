@@ -7,6 +7,7 @@ from datetime import datetime
 
 from sharedlogkv_operator.core.children.memory import format_quantity
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
+from sharedlogkv_operator.core.json_fields import get_object
 from sharedlogkv_operator.core.memory import growth
 from sharedlogkv_operator.core.memory.fill_rate import FillRate
 from sharedlogkv_operator.core.memory.store_memory import observe_memory, read_grown_limit
@@ -35,6 +36,10 @@ class MemoryStep:
             rate = self._rates[resource.identity.key] = rate.add(memory.size_bytes, now=self._now())
         limit_bytes = growth.choose_limit(memory, bytes_per_second=rate.steady_bytes_per_second)
         return growth.apply_limit(resource, memory, limit_bytes)
+
+    def would_resize(self, resource: Resource, replicas: Replicas | None) -> bool:
+        """Return True if the replicas should have another limit than the one in the status."""
+        return self.resize(resource, replicas).grown_memory != get_object(resource.status, "memory").get("limit")
 
     async def plan(self, resource: Resource) -> Resource:
         """Return the result of `resize` for a dry run."""

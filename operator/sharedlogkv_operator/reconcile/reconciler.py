@@ -11,11 +11,12 @@ The order of the steps keeps data safe:
 - The status is written on every path. Events follow it, and annotations are removed last.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 
 from sharedlogkv.api.reasons import Reason
+from sharedlogkv_operator.clients.kafka import ListedTopic
 from sharedlogkv_operator.clients.kafka_pool import KafkaAccess, KafkaClusters
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.clients.replicas import ReplicaClient
@@ -24,6 +25,10 @@ from sharedlogkv_operator.core.children.scaling import ScalingRegistry
 from sharedlogkv_operator.core.errors import (
     FinalizerRefused,
     KafkaBusy,
+    KafkaRefused,
+    KafkaUnavailable,
+    KubeRefused,
+    KubeUnavailable,
     ResourceGone,
     SpecInvalid,
 )
@@ -42,7 +47,7 @@ from sharedlogkv_operator.core.status.ignored_fields import add_ignored_fields
 from sharedlogkv_operator.core.topic.rescue import advance_rescue
 from sharedlogkv_operator.core.topic.topic import may_bind
 from sharedlogkv_operator.reconcile import legacy
-from sharedlogkv_operator.reconcile.access import AccessStep
+from sharedlogkv_operator.reconcile.access import AccessResult, AccessStep
 from sharedlogkv_operator.reconcile.backups import end_jobs, observe_backups
 from sharedlogkv_operator.reconcile.children import Children
 from sharedlogkv_operator.reconcile.deletion import Deletion
@@ -57,6 +62,7 @@ from sharedlogkv_operator.reconcile.report import Reporter
 from sharedlogkv_operator.reconcile.restore import RestoreStep
 from sharedlogkv_operator.reconcile.saved_spec import keep_spec_whole
 from sharedlogkv_operator.reconcile.schedule import BUSY_SECONDS, Result, schedule
+from sharedlogkv_operator.reconcile.settled import SettledStore, is_settled
 from sharedlogkv_operator.reconcile.take_over import TakeOver
 from sharedlogkv_operator.reconcile.topic import TopicStep
 from sharedlogkv_operator.reconcile.upgrade import UpgradeGate
@@ -89,7 +95,7 @@ class Reconciler:
             now: returns the time, with its zone.
             enqueue: requests a pass of the store `namespace/name`.
         """
-        access = KafkaAccess(kube, kafka)
+        self._kafka = access = KafkaAccess(kube, kafka)
         self._kube = kube
         self._now = now
         self._access = AccessStep(kube, now=now)
@@ -128,6 +134,35 @@ class Reconciler:
             return Result(None)
         finally:
             self._upgrades.end_pass(namespace, name)
+
+    async def check(self, last: Result) -> Result | None:
+        """Renew the status of a settled store, whose `last` result is given. Return None if it needs a pass.
+
+        Raises:
+            KubeUnavailable, KubeRefused, ResourceGone: the status can't be written.
+        """
+        store = last.settled
+        assert store is not None, "only a settled store is checked"
+        if not await self._access.is_current(store.resource, store.access):
+            return None
+        if store.outcome.replicas is not None and not store.outcome.replicas.pods:
+            return last
+        raw = await self._kube.get_resource(store.resource.identity.namespace, store.resource.identity.name)
+        if (
+            raw is None
+            or (resource := replace(store.resource.after_write(raw), raw=raw)).binding != store.outcome.binding
+        ):
+            return None
+        outcome = replace(store.outcome, replicas=await self._observer.observe(resource))
+        if not store.has_replicas(outcome.replicas) or self._memory.would_resize(resource, outcome.replicas):
+            return None
+        outcome = await self._lost_revisions.reconcile(resource, outcome)
+        return await self._report(resource, outcome, settled=replace(store, outcome=outcome))
+
+    async def list_topics(self, resource: Resource, names: Sequence[str]) -> Mapping[str, ListedTopic]:
+        """Return `KafkaAdmin.list_topics` with the cluster and the login of this store."""
+        async with self._kafka.borrow(resource) as admin:
+            return await admin.list_topics(names)
 
     async def report_bug(self, namespace: str, name: str, error: Exception) -> None:
         """Show in the status that a pass raised an unexpected exception.
@@ -197,7 +232,15 @@ class Reconciler:
         outcome = await self._migration.stop_old_replicas(resource, outcome)
         outcome = await self._leader_transfer.advance(resource, outcome)
         outcome = await self._take_over.advance(resource, outcome)
-        return await self._report(resource, outcome)
+        return await self._report(resource, outcome, settled=await self._remember(resource, outcome, access))
+
+    async def _remember(self, resource: Resource, outcome: Outcome, access: AccessResult) -> SettledStore | None:
+        """Return all that a check would need from this pass; None if the pass could not read it."""
+        try:
+            login = await self._kafka.read_login(resource)
+        except (KafkaBusy, KafkaRefused, KafkaUnavailable, KubeRefused, KubeUnavailable):
+            return None
+        return access.inputs and SettledStore(replace(resource, raw={}), outcome, access.inputs, login)
 
     async def _observe(self, resource: Resource, outcome: Outcome) -> tuple[Resource, Outcome]:
         """Ask the replicas, and record the keys for new pods, and the pods that must stay."""
@@ -230,8 +273,13 @@ class Reconciler:
         """Report a problem that prevents the whole pass."""
         return await self._report(resource, await self._deletion.retry_or_give_up(resource.identity, problem))
 
-    async def _report(self, resource: PartialResource, outcome: Outcome | Result) -> Result:
-        """Write status and events, and schedule the next pass. A finished deletion already has its result."""
+    async def _report(
+        self, resource: PartialResource, outcome: Outcome | Result, *, settled: SettledStore | None = None
+    ) -> Result:
+        """Write status and events, and schedule the next pass. A finished deletion already has its result.
+
+        The result has `settled` if the store turns out to be settled.
+        """
         if isinstance(outcome, Result):
             return outcome
         blocking_jobs: list[JsonObject] = []
@@ -240,9 +288,11 @@ class Reconciler:
             outcome = self._memory.report(resource, outcome)
         outcome = await self._upgrades.add_halt(resource, outcome)
         backups = outcome.backups or parse_backup_status(resource.status)
-        conditions = await self._reporter.conclude(resource, outcome)
+        status, conditions = await self._reporter.conclude(resource, outcome)
         outcome = await self._upgrades.conclude(resource, outcome, conditions)
         await end_jobs(self._kube, resource.identity, blocking_jobs)
         for annotation in outcome.finished_annotations:
             await self._kube.remove_annotation(resource.identity, annotation, value=resource.annotations[annotation])
-        return replace(schedule(outcome, conditions), last_backup=backups.last_success)
+        if not (isinstance(resource, Resource) and is_settled(resource, outcome, status)):
+            settled = None
+        return replace(schedule(outcome, conditions), last_backup=backups.last_success, settled=settled)

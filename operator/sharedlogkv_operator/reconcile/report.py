@@ -18,6 +18,7 @@ from sharedlogkv_operator.core.children.scaling import (
     parse_scaling,
 )
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
+from sharedlogkv_operator.core.json_fields import JsonObject
 from sharedlogkv_operator.core.model.conditions import Condition, Finding, parse_conditions
 from sharedlogkv_operator.core.model.events import build_event, derive_events, move_to_lease
 from sharedlogkv_operator.core.model.outcome import Event, Outcome
@@ -63,11 +64,11 @@ class Reporter:
         written = await self._kube.write_status(resource.identity, status)
         return resource.after_write(written)
 
-    async def conclude(self, resource: PartialResource, outcome: Outcome) -> tuple[Condition, ...]:
+    async def conclude(self, resource: PartialResource, outcome: Outcome) -> tuple[JsonObject, tuple[Condition, ...]]:
         """Write the status if it has changed, and post the events of the outcome and of changed conditions.
 
         Returns:
-            The new conditions.
+            The new status, and its conditions.
         """
         now = self._now()
         scaling = self._find_scaling(resource, pause=outcome.pause or _describe_hold(resource, outcome))
@@ -78,7 +79,7 @@ class Reporter:
         if status != resource.status:
             await self._kube.write_status(resource.identity, status)
         await self.post(resource.identity, derive_events(parse_conditions(resource.raw), conditions, outcome.events))
-        return conditions
+        return status, conditions
 
     def _find_scaling(self, resource: PartialResource, *, pause: Finding | None) -> ScalingReport:
         """Register or unregister the store with the autoscaler, and return the scaling part of its status."""
@@ -87,7 +88,7 @@ class Reporter:
         if mode is not ScalingMode.BUILT_IN or identity.deletion_time is not None:
             self._scaling_registry.forget(key)
             if isinstance(resource, Resource) and resource.spec.is_load_observed and pause is None:
-                self._scaling_registry.register(key)  # its clients still move
+                self._scaling_registry.register(key, is_autoscaled=False)  # its clients still move
             return NO_SCALING
         if (halt := pause or _find_suspension(resource)) is not None:
             self._scaling_registry.forget(key)

@@ -7,6 +7,7 @@ from sharedlogkv.api.reasons import Mark, Reason, select
 from sharedlogkv_operator.core.model.backup_status import Backup
 from sharedlogkv_operator.core.model.conditions import Condition
 from sharedlogkv_operator.core.model.outcome import Outcome
+from sharedlogkv_operator.reconcile.settled import SettledStore
 
 SOON_SECONDS: Final = 5.0
 """Delay while a pass waits for a change that no watch reports, such as a replica catching up."""
@@ -32,6 +33,7 @@ class Result:
         was_tried: False if the pass yielded to other passes. It then does not reset the back-off.
         has_kept_topic: True if the resource is gone, and its topic stays despite `reclaimPolicy: Delete`.
         last_backup: the last good backup, for the metrics.
+        settled: set if a check is enough next time.
     """
 
     conditions: tuple[Condition, ...] | None
@@ -40,6 +42,7 @@ class Result:
     was_tried: bool = True
     has_kept_topic: bool = False
     last_backup: Backup | None = None
+    settled: SettledStore | None = None
 
 
 def schedule(outcome: Outcome, conditions: tuple[Condition, ...]) -> Result:

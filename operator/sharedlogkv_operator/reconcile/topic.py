@@ -156,7 +156,7 @@ class TopicStep:
                     if resource.binding is not None and first_offset is not None:
                         binding, events = check_first_offset(resource, resource.binding, first_offset)
                         resource = replace(resource, binding=binding)
-                    outcome = await self._apply(admin, resource, observed)
+                    outcome = replace(await self._apply(admin, resource, observed), seen_topic=observed)
             except _FAILURES as error:
                 outcome = Outcome(Finding(_name_failure(error), str(error)), resource.binding)
             former_id = None if resource.binding is None else resource.binding.id

@@ -14,7 +14,7 @@ from typing import Any
 
 from sharedlogkv.api.reasons import Reason
 from sharedlogkv.api.status import ReplicaStatus
-from sharedlogkv_operator.clients.kafka import KafkaAdmin
+from sharedlogkv_operator.clients.kafka import KafkaAdmin, ListedTopic
 from sharedlogkv_operator.core.access.access_file import Issuer
 from sharedlogkv_operator.core.access.store_secrets import ReplicaLogin
 from sharedlogkv_operator.core.autoscaler.balancer import Move
@@ -523,7 +523,22 @@ class FakeKafka:
                 raise KafkaUnavailable(f"a broker lacks topic {name}, which is not confirmed yet")
             if not self.shows_topics or (topic := self.topics.get(name)) is None:
                 return None
-            return replace(topic, config={key: value for key, value in topic.config.items() if key not in self.hidden})
+            return self._hide(topic)
+
+    async def list_topics(self, names: Sequence[str]) -> dict[str, ListedTopic]:
+        """See `KafkaAdmin`."""
+        await asyncio.sleep(0)
+        with self._call("list_topics"):
+            shown = {name: self.topics[name] for name in names if self.shows_topics and name in self.topics}
+            return {
+                name: ListedTopic(
+                    self._hide(topic), self.first_offsets.get(topic.id, 0), self.end_offsets.get(topic.id, 0)
+                )
+                for name, topic in shown.items()
+            }
+
+    def _hide(self, topic: ObservedTopic) -> ObservedTopic:
+        return replace(topic, config={key: value for key, value in topic.config.items() if key not in self.hidden})
 
     async def read_first_offset(self, name: str) -> int | None:
         """See `KafkaAdmin`."""

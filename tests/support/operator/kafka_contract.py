@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from sharedlogkv_operator.clients.kafka import KafkaAdmin
+from sharedlogkv_operator.clients.kafka import KafkaAdmin, ListedTopic
 from sharedlogkv_operator.core.errors import KafkaRefused
 from sharedlogkv_operator.core.topic.topic import CreateTopic
 from tests.support.cluster.kubernetes import until
@@ -38,6 +38,24 @@ class KafkaAdminContract:
 
         await until(begins_at_zero, what="the first offset")
         assert await admin.read_end_offset(topic) == 0
+
+    @pytest.mark.asyncio
+    async def test_a_list_has_each_topic_as_it_is_described_and_lacks_a_missing_one(
+        self, admin: KafkaAdmin, topic: str
+    ) -> None:
+        other, missing = f"{topic}-other", [f"{topic}-missing-{number}" for number in range(150)]
+        await admin.create_topic(CreateTopic(topic, 1, SETTINGS))
+        await admin.create_topic(CreateTopic(other, 1, {}))
+        expected = {name: ListedTopic(await admin.describe_topic(name), 0, 0) for name in (topic, other)}
+
+        async def is_listed() -> bool:
+            return await admin.list_topics([topic, *missing, other]) == expected
+
+        try:
+            await until(is_listed, what="both topics with their offsets")
+            assert await admin.list_topics(missing[:1]) == {}, "a list creates no topic"
+        finally:
+            await admin.delete_topic(other)
 
     @pytest.mark.asyncio
     async def test_creating_an_existing_topic_returns_false_and_changes_nothing(

@@ -67,15 +67,21 @@ class ScalingRegistry:
 
     def __init__(self) -> None:
         self._reports: dict[str, ScalingReport | None] = {}
+        self._is_autoscaled: dict[str, bool] = {}
 
     @property
     def keys(self) -> tuple[str, ...]:
         """The registered stores."""
         return tuple(self._reports)
 
-    def register(self, key: str) -> ScalingReport | None:
+    def register(self, key: str, *, is_autoscaled: bool = True) -> ScalingReport | None:
         """Registers the store if it is new. Returns its latest report, or None before the first decision."""
+        self._is_autoscaled[key] = is_autoscaled
         return self._reports.setdefault(key, None)
+
+    def is_autoscaled(self, key: str) -> bool:
+        """Returns False if only the store's clients are moved."""
+        return self._is_autoscaled.get(key, False)
 
     def choose_service(self, resource: Resource) -> ServiceSpec:
         """Returns `spec.service` with the autoscaler's latest routing, which may not be in the status yet."""
@@ -88,6 +94,7 @@ class ScalingRegistry:
     def forget(self, key: str) -> None:
         """Removes a store that is deleted or no longer observed."""
         self._reports.pop(key, None)
+        self._is_autoscaled.pop(key, None)
 
     def publish(self, key: str, scaling: ScalingReport) -> bool:
         """Saves the report. Returns False if it is unchanged or the store is not registered."""

@@ -226,6 +226,7 @@ class Outcome:
         topic: the result of the topic step; None if the step did not run.
         binding: the topic that the resource is bound to.
         topic_notices: the `TOPIC_NOTICES` that apply, by type; None if the pass has seen no usable topic.
+        seen_topic: Kafka's description of the topic before any change, to compare with a later one.
         first_offset: the offset at which the topic begins now; None if it was not read.
         problem: the problem that ended the pass early, such as an invalid spec or a refused child.
         replicas: None if the replicas were not observed. Then `topic`, `problem` or `pause` has the cause.
@@ -268,6 +269,7 @@ class Outcome:
     events: tuple[Event, ...] = ()
     finished_annotations: tuple[str, ...] = ()
     requeue_seconds: float | None = None
+    seen_topic: object = None
     first_offset: int | None = None
     backups: BackupStatus | None = None
     backup_problem: str | None = None

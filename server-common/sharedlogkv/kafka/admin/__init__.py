@@ -4,6 +4,7 @@
 |---|---|
 | `client` | offers the operations, and repeats a query until it has an answer |
 | `progress` | limits the time of a query, without the time that a slow connection needs |
+| `overview` | describes many topics at once |
 | `queries` | sends DescribeConfigs and ListOffsets on a connection of `sharedlogkv.kafka.cluster` |
 | `changes` | creates, alters and deletes topics with librdkafka |
 

@@ -11,8 +11,9 @@ from confluent_kafka.admin import AclOperation, AlterConfigOpType, ConfigEntry, 
 
 from sharedlogkv.kafka.admin.changes import Change, ChangeSender, choose_timeouts
 from sharedlogkv.kafka.admin.errors import ConnectionRejected, NoAnswer, NoCredentials, RequestFailed
+from sharedlogkv.kafka.admin.overview import describe_topics
 from sharedlogkv.kafka.admin.progress import ConnectionProgress
-from sharedlogkv.kafka.admin.queries import Boundary, read_config, read_offset
+from sharedlogkv.kafka.admin.queries import Boundary, Config, read_config, read_offset
 from sharedlogkv.kafka.cluster.address import Address
 from sharedlogkv.kafka.cluster.brokers import Brokers
 from sharedlogkv.kafka.cluster.connection import BrokerConnection, RequestUnsupported
@@ -62,6 +63,7 @@ class Admin:
         self._timeout_seconds = timeout_seconds
         self._changes = ChangeSender(client_id)
         self._is_closed = False
+        self._turn = 0
 
     async def list_brokers(self) -> Mapping[int, Address]:
         """Return the live brokers by id."""
@@ -70,6 +72,13 @@ class Admin:
     async def describe_topic(self, partition: Partition) -> Metadata:
         """Return the partition's topic with our rights on it."""
         return await self._repeat(lambda: partition.describe(with_operations=True))
+
+    async def describe_topics(self, names: Sequence[str]) -> dict[str, tuple[Metadata, Config]]:
+        """Return `overview.describe_topics`. The brokers take turns, because one of them may be behind."""
+        self.brokers.preconnect()
+        self._turn += 1
+        request = functools.partial(describe_topics, self.brokers, names=names)
+        return await self._repeat(lambda: self.brokers.ask(request, turn=self._turn))
 
     async def refresh(self, partition: Partition, *, timeout_seconds: float | None = None) -> Metadata:
         """Return the partition's topic. All users of `partition` learn of a new leader."""

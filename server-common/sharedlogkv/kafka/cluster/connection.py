@@ -1,9 +1,10 @@
 """The requests on one connection to one broker."""
 
 import asyncio
+import functools
 import math
 import struct
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Any, Final, TypeAlias, TypeVar
 
 from aiokafka.errors import IncompatibleBrokerVersion
@@ -104,9 +105,15 @@ class BrokerConnection:
 
     async def describe(self, topic: str | None, *, with_operations: bool = False) -> Metadata:
         """Return the brokers and a topic. This never creates a missing topic."""
+        [metadata] = await self.describe_all([] if topic is None else [topic], with_operations=with_operations)
+        return metadata
+
+    async def describe_all(self, topics: Sequence[str], *, with_operations: bool) -> list[Metadata]:
+        """Return `describe` of each topic, with one request."""
         version = self.choose_version("Metadata", METADATA_KEY, METADATA_VERSIONS)
-        sent = self.channel.send(METADATA_KEY, version, build_metadata(version, topic, with_operations=with_operations))
-        metadata, pause_ms = self.parse(lambda answer: parse_metadata(version, topic, answer), await sent)
+        body = build_metadata(version, *topics, with_operations=with_operations)
+        answer = await self.channel.send(METADATA_KEY, version, body)
+        metadata, pause_ms = self.parse(functools.partial(parse_metadata, version, topics), answer)
         self.note_pause(pause_ms / 1000)
         return metadata
 

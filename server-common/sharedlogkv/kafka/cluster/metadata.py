@@ -97,27 +97,28 @@ _ANSWER: Final = Schema(
 )
 
 
-def build_metadata(version: int, topic: str | None, *, with_operations: bool) -> bytes:
-    """Return the request's body. It never lets the broker create a missing topic. None asks only for the brokers."""
-    names = [] if topic is None else [topic]
+def build_metadata(version: int, *topics: str, with_operations: bool) -> bytes:
+    """Return the request's body. It never lets the broker create a missing topic."""
     if version == 4:
-        return bytes(MetadataRequest_v4(topics=names, allow_auto_topic_creation=False).encode())
+        return bytes(MetadataRequest_v4(topics=topics, allow_auto_topic_creation=False).encode())
     may_create = with_cluster_operations = False
     flags = [may_create, with_cluster_operations, with_operations] if version == 10 else [may_create, with_operations]
-    return b"".join([_NO_TAGS, _ASKED_TOPICS.encode([((0, 0), name, {}) for name in names]), bytes(flags), _NO_TAGS])
+    return b"".join([_NO_TAGS, _ASKED_TOPICS.encode([((0, 0), name, {}) for name in topics]), bytes(flags), _NO_TAGS])
 
 
-def parse_metadata(version: int, topic: str | None, answer: bytes) -> tuple[Metadata, int]:
-    """Return the metadata, and the pause in ms that a quota demands."""
+def parse_metadata(version: int, topics: Sequence[str], answer: bytes) -> tuple[list[Metadata], int]:
+    """Return the metadata of each topic, or of the brokers alone; and the pause in ms that a quota demands."""
     schema = MetadataResponse_v4.SCHEMA if version == 4 else _ANSWER
-    *_, pause_ms, nodes, cluster_id, _, topics = schema.decode(io.BytesIO(answer))
+    *_, pause_ms, nodes, cluster_id, _, listed = schema.decode(io.BytesIO(answer))
     brokers = {node_id: Address(host, port) for node_id, host, port, *_ in nodes if host and 0 < port < 1 << 16}
-    if topic is None:
-        return Metadata(brokers, {}, cluster_id=cluster_id), pause_ms
-    [fields] = [each for each in topics if each[1] == topic]
-    metadata = (_parse_old_topic if version == 4 else _parse_topic)(brokers, fields)
+    if not topics:
+        return [Metadata(brokers, {}, cluster_id=cluster_id)], pause_ms
+    parse = _parse_old_topic if version == 4 else _parse_topic
+    found = {fields[1]: parse(brokers, fields) for fields in listed}
+    if not found.keys() >= set(topics):
+        raise ValueError("the answer lacks a topic")
     racks = {node_id: rack for node_id, _, _, rack, *_ in nodes if rack}
-    return replace(metadata, racks=racks, cluster_id=cluster_id), pause_ms
+    return [replace(found[topic], racks=racks, cluster_id=cluster_id) for topic in topics], pause_ms
 
 
 def _parse_topic(brokers: Mapping[int, Address], fields: Sequence[Any]) -> Metadata:

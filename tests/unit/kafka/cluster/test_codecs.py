@@ -97,7 +97,7 @@ def test_metadata_has_the_bytes_of_kio_and_creates_no_topic(version):
     assert build_metadata(version, "topic", with_operations=True) == encode(request)
     epoch, topic_id, operations = (9, "-_v7-_v7-_v7-_v7-_v7-w", 8) if is_new else (-1, NO_TOPIC_ID, 0)
     expected = Metadata({2: FIRST}, {0: PartitionMetadata(2, epoch, (2, 3), (2,))}, 0, topic_id, operations, {2: "b"})
-    assert parse_metadata(version, "topic", build_described(version)) == (expected, 1000)
+    assert parse_metadata(version, ["topic"], build_described(version)) == ([expected], 1000)
     assert [expected.find_leader_rack(partition) for partition in (0, 1)] == ["b", ""]
 
 

@@ -1,11 +1,12 @@
 """The pool of Kafka admin clients and its circuit breakers."""
 
 import asyncio
+import contextlib
 
 import pytest
 
 from sharedlogkv_operator.clients.kafka_pool import KafkaPool
-from sharedlogkv_operator.core.errors import KafkaBusy, KafkaRefused, KafkaTimeout, KafkaUnavailable
+from sharedlogkv_operator.core.errors import KafkaRefused, KafkaTimeout, KafkaUnavailable
 from sharedlogkv_operator.core.model.kafka_login import StoreLogin
 from tests.support.operator.fakes import FakeKafka
 from tests.support.virtual_time import run as run_virtual
@@ -97,17 +98,21 @@ def test_the_limit_closes_idle_clients_but_never_clients_in_use() -> None:
     run_virtual(scenario())
 
 
+async def must_wait(pool, *arguments) -> bool:
+    """Return True if a borrower gets no client within a minute."""
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(60), pool.borrow(*arguments):
+            return False
+    return True
+
+
 def test_closing_idle_clients_keeps_the_count_of_borrowers() -> None:
     async def scenario() -> None:
         pool = KafkaPool(Opener(), borrowers_limit=1, clients_limit=0)
         async with pool.borrow("a:1", ALICE):
-            with pytest.raises(KafkaBusy):
-                async with pool.borrow("a:1", BOB):
-                    pass
+            assert await must_wait(pool, "a:1", BOB)
         async with pool.borrow("a:1", BOB):
-            with pytest.raises(KafkaBusy):
-                async with pool.borrow("a:1", ALICE):
-                    pass
+            assert await must_wait(pool, "a:1", ALICE)
         await pool.close()
 
     run_virtual(scenario())
@@ -117,13 +122,11 @@ def test_the_limit_of_borrowers_applies_per_cluster() -> None:
     async def scenario() -> None:
         pool = KafkaPool(Opener(), borrowers_limit=2)
         async with pool.borrow("dead:1"), pool.borrow("dead:1"):
-            with pytest.raises(KafkaBusy, match="2 resources are already using dead:1"):
-                async with pool.borrow("dead:1"):
-                    pass
-            async with pool.borrow("alive:1"):
-                pass
-        async with pool.borrow("dead:1"):
-            pass
+            assert await must_wait(pool, "dead:1")
+            assert not await must_wait(pool, "alive:1")
+            waiting = asyncio.create_task(must_wait(pool, "dead:1"))
+            await asyncio.sleep(1)
+        assert not await waiting
         await pool.close()
 
     run_virtual(scenario())
@@ -206,12 +209,10 @@ def test_the_limit_of_borrowers_counts_all_logins_together() -> None:
         async with pool.borrow("dead:1", ALICE) as alices, pool.borrow("dead:1", BOB) as bobs:
             assert alices is not bobs
             for login in (ALICE, BOB, StoreLogin(identity_token="carol")):
-                with pytest.raises(KafkaBusy, match="2 resources are already using dead:1"):
-                    async with pool.borrow("dead:1", login):
-                        pass
+                assert await must_wait(pool, "dead:1", login)
         async with pool.borrow("dead:1", StoreLogin(identity_token="carol")):
             pass
-        assert len(opener.opened) == 3, "a login that is turned away opens no client"
+        assert len(opener.opened) == 3, "a login that waits opens no client"
         await pool.close()
 
     run_virtual(scenario())

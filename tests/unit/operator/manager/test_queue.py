@@ -42,6 +42,37 @@ def test_changed_keys_go_before_due_keys() -> None:
     run_virtual(scenario())
 
 
+def test_a_running_key_tells_whether_it_has_changed_or_was_due() -> None:
+    async def scenario() -> None:
+        queue = build()
+        for key in ("due", "both"):
+            queue.add_after(key, 1)
+        await asyncio.sleep(2)
+        queue.add("both")
+        assert [await queue.get() for _ in range(2)] == ["both", "due"]
+        assert (queue.has_changed("both"), queue.has_changed("due")) == (True, False)
+        queue.add("due")
+        queue.done("due")
+        assert queue.has_changed(await queue.get())
+
+    run_virtual(scenario())
+
+
+def test_the_keys_of_a_full_group_keep_their_places_and_let_other_keys_pass() -> None:
+    async def scenario() -> None:
+        queue = WorkQueue(backoff=Backoff(1, 1), chance=lambda: 0.0, find_group=lambda key: key[0], group_limit=2)
+        for key in ("a1", "a2", "a3", "a4", "b1"):
+            queue.add(key)
+        assert [await queue.get() for _ in range(3)] == ["a1", "a2", "b1"]
+        waiting = asyncio.create_task(queue.get())
+        await asyncio.sleep(1)
+        assert not waiting.done()
+        queue.done("a2")
+        assert await waiting == "a3"
+
+    run_virtual(scenario())
+
+
 def test_many_changes_do_not_starve_due_keys() -> None:
     async def scenario() -> None:
         queue = build()
