@@ -35,7 +35,7 @@ def mount_login(kafka: KafkaSpec, secrets: Secrets, folder: Path) -> dict[str, s
         entries, items = secrets[source["secret"]["name"]], source["secret"].get("items")
         files |= {item["path"]: entries[item["key"]] for item in items} if items else entries
     mount_secret(folder, files)
-    return {each["name"]: each["value"].replace(FOLDER, str(folder)) for each in build_environment(kafka)}
+    return {name: value.replace(FOLDER, str(folder)) for name, value in build_environment(kafka).items() if value}
 
 
 def list_acls(user: dict[str, Any]) -> dict[Right, str]:

@@ -109,7 +109,7 @@ def test_the_replica_takes_the_settings_for_history_console_and_bootstrap() -> N
 def test_the_replica_takes_each_source_of_a_start(source: StartSource) -> None:
     resource = build_resource(spec={"writeMode": "Leader", "startFrom": source.value})
     deployment = manifests.build_deployment(resource, topic_id="t", owner="o", default_image="i")
-    given = {constants.ENV_START_FROM: read_template_variables(deployment)[constants.ENV_START_FROM]}
+    given = {"SLKV_REPLICA_START_FROM": read_template_variables(deployment)["SLKV_REPLICA_START_FROM"]}
     assert parse_config([], environment("Leader") | given).start_from.name == source.name
 
 
@@ -180,9 +180,11 @@ def test_both_know_the_same_write_modes_and_so_does_the_resource() -> None:
 
 
 def test_every_variable_of_the_operator_is_a_setting_of_the_replica() -> None:
-    settings = {setting.variable for setting in SETTINGS}
-    given = {value for name, value in (vars(constants) | vars(names)).items() if name.startswith("ENV_")}
-    assert given <= settings
+    sources = [*(ROOT / "operator").rglob("*.py"), Path(names.__file__)]
+    given = {name for path in sources for name in re.findall(r'"(SLKV_REPLICA_\w+)"', path.read_text())}
+    unknown = given - {setting.variable for setting in SETTINGS}
+    assert len(given) > 50
+    assert not unknown, f"declare {unknown} in the replica's config.py, or correct the operator's spelling"
 
 
 def test_the_replica_understands_the_access_file_of_the_operator() -> None:

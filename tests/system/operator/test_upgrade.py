@@ -8,7 +8,6 @@ import pytest
 
 from sharedlogkv.api import names
 from sharedlogkv_operator.clients.kafka import ConfluentAdmin
-from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.children.upgrade import read_start_time
 from tests.support.cluster.kubernetes import KubeApi, build_store, condition, until
 from tests.support.cluster.live_store import NO_NODE, Manifest
@@ -51,7 +50,7 @@ async def test_older_replicas_serve_and_are_upgraded_store_by_store(
         async with running(environment.kubeconfig, replica_image="older", **settings):
             await until(lambda: all_serve("older"), what="older replicas serve", timeout_seconds=90, every_seconds=0.2)
         for pod in await api.list("Pod", namespace):
-            assert constants.ENV_MAX_BYTES in (tmp_path / f"{pod['metadata']['name']}.log").read_text(), "a warning"
+            assert "SLKV_REPLICA_MAX_BYTES" in (tmp_path / f"{pod['metadata']['name']}.log").read_text(), "a warning"
             login = await read_admin_credentials(api, namespace, pod["metadata"]["labels"][names.STORE_LABEL])
             with ReplicaClient(pod["status"]["podIP"], names.HTTP_PORT, login) as client:
                 assert client.put(b"key", b"value").status == 204

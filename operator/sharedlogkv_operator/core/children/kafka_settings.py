@@ -43,15 +43,15 @@ FILE_MODE: Final = 0o444
 """The files belong to root, and the replica may run as any user. Only containers that mount them can see them."""
 
 FILE_VARIABLES: Final[Mapping[str, str]] = {
-    CA: constants.ENV_KAFKA_CA_FILE,
-    CERTIFICATE: constants.ENV_KAFKA_CERTIFICATE_FILE,
-    KEY: constants.ENV_KAFKA_KEY_FILE,
-    PASSWORD: constants.ENV_KAFKA_SASL_PASSWORD_FILE,
-    OAUTH_CA: constants.ENV_KAFKA_OAUTH_CA_FILE,
+    CA: "SLKV_REPLICA_KAFKA_CA_FILE",
+    CERTIFICATE: "SLKV_REPLICA_KAFKA_CERTIFICATE_FILE",
+    KEY: "SLKV_REPLICA_KAFKA_KEY_FILE",
+    PASSWORD: "SLKV_REPLICA_KAFKA_SASL_PASSWORD_FILE",
+    OAUTH_CA: "SLKV_REPLICA_KAFKA_OAUTH_CA_FILE",
 }
 
 
-def build_environment(kafka: KafkaSpec) -> list[dict[str, object]]:
+def build_environment(kafka: KafkaSpec) -> dict[str, str | None]:
     """Return the variables with the login. Keep their order, because another order restarts every store."""
     values: dict[str, str | None] = {constants.ENV_KAFKA_TLS: "true" if kafka.tls else None}
     if kafka.sasl:
@@ -61,9 +61,9 @@ def build_environment(kafka: KafkaSpec) -> list[dict[str, object]]:
         # The file may change under running pods, and must not make them use the identity of their node.
         values |= {
             constants.ENV_KAFKA_CLIENT_PROPERTIES_FILE: f"{FOLDER}/{properties.key}",
-            constants.ENV_KAFKA_AMBIENT_IDENTITY: "false",
+            "SLKV_REPLICA_KAFKA_AMBIENT_IDENTITY": "false",
         }
-    return [{"name": name, "value": value} for name, value in values.items() if value is not None]
+    return values
 
 
 def _build_sasl_variables(sasl: Sasl) -> dict[str, str | None]:
@@ -73,7 +73,7 @@ def _build_sasl_variables(sasl: Sasl) -> dict[str, str | None]:
     }
     if oauth := sasl.oauth:
         values |= {constants.ENV_KAFKA_OAUTH_TOKEN_URL: oauth.token_url, constants.ENV_KAFKA_OAUTH_SCOPE: oauth.scope}
-        values[constants.ENV_KAFKA_OAUTH_CLIENT_ASSERTION_FILE] = TOKEN_FILE if oauth.client_assertion else None
+        values["SLKV_REPLICA_KAFKA_OAUTH_CLIENT_ASSERTION_FILE"] = TOKEN_FILE if oauth.client_assertion else None
         values[constants.ENV_KAFKA_OAUTH_AUDIENCE] = oauth.audience
     if aws := sasl.aws_iam:
         values |= {constants.ENV_KAFKA_AWS_ROLE_ARN: aws.role_arn, constants.ENV_KAFKA_AWS_REGION: aws.region}
@@ -81,7 +81,7 @@ def _build_sasl_variables(sasl: Sasl) -> dict[str, str | None]:
         values[constants.ENV_KAFKA_GOOGLE_WORKLOAD_IDENTITY_PROVIDER] = google.workload_identity_provider
         values[constants.ENV_KAFKA_GOOGLE_SERVICE_ACCOUNT_EMAIL] = google.service_account_email
     if aws or google or sasl.service_account_token:
-        values[constants.ENV_KAFKA_TOKEN_FILE] = TOKEN_FILE
+        values["SLKV_REPLICA_KAFKA_TOKEN_FILE"] = TOKEN_FILE
     extensions = ",".join(f"{name}={value}" for name, value in sorted(sasl.extensions.items()))
     values[constants.ENV_KAFKA_SASL_EXTENSIONS] = extensions or None
     return values

@@ -10,36 +10,34 @@ from collections.abc import Mapping, Sequence
 from typing import Final, Literal
 
 from sharedlogkv.api.names import ADMIN_PORT, CONTAINER, ENV_TOPIC_ID, ETCD_PORT, HTTP_PORT, STORE_LABEL
-from sharedlogkv.kafka.topic_settings import format_settings
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.children import kafka_settings
 from sharedlogkv_operator.core.json_fields import ApiStruct, JsonObject, get_object, get_objects
 from sharedlogkv_operator.core.model.pods import MEMORY_LABEL, read_template_variables
-from sharedlogkv_operator.core.model.resource import (
-    EtcdSpec,
-    Identity,
-    PodTemplate,
-    Resource,
-    RolloutSpec,
-    SecretRole,
-    TlsMode,
-    WriteMode,
-)
+from sharedlogkv_operator.core.model.replica_settings import Scope, build_variables
+from sharedlogkv_operator.core.model.resource import Identity, PodTemplate, Resource, SecretRole, TlsMode, WriteMode
 
 Manifest = dict[str, object]
+Variables = Mapping[str, str | JsonObject | None]
+"""The text or the `valueFrom` of each variable. None leaves the variable out."""
 
 COMPONENT_LABEL: Final = "app.kubernetes.io/component"
 REPLICAS_SELECTOR: Final = f"app.kubernetes.io/managed-by={constants.FIELD_MANAGER},{COMPONENT_LABEL}=replica"
 """Selects the pods of all stores."""
 TERMINATION_GRACE_SECONDS = 30
-IDEMPOTENCY_SECONDS: Final = 600
-"""Set with `spec.history`. By default, replicas would remember each `Idempotency-Key` for the whole history."""
 
 SERVICE_PORTS: Final = {"http": 80, "https": 443}
 MOUNT_ROOT: Final = "/etc/sharedlogkv"
 """Each volume of the operator is mounted in this folder, under its name. The CRD reserves the folder and the names."""
 
 REPLICA_VOLUME, TLS_VOLUME, CLIENT_CA_VOLUME = "replica", "tls", "client-ca"
+
+SHARED_POD_FIELDS: Final = (
+    *("serviceAccountName", "runtimeClassName", "imagePullSecrets"),
+    *("priorityClassName", "nodeSelector", "tolerations"),
+    *("dnsPolicy", "dnsConfig", "hostAliases"),
+)
+"""The fields of `spec.podTemplate` that the pods of replicas and of Jobs get unchanged."""
 
 
 class PodMonitorSettings(ApiStruct, frozen=True):
@@ -64,7 +62,7 @@ def build_deployment(resource: Resource, *, topic_id: str, owner: str, default_i
             # With built-in autoscaling, the autoscaler's field manager owns the count.
             **({} if resource.spec.is_autoscaled else {"replicas": resource.spec.replicas}),
             "selector": {"matchLabels": build_selector(resource.identity)},
-            **_build_rollout_fields(resource.spec.rollout),
+            **_build_rollout_fields(resource),
             "revisionHistoryLimit": 3,
             "template": {
                 "metadata": pod_metadata,
@@ -285,19 +283,10 @@ def compute_digest(value: object) -> str:
 
 def build_pod_settings(template: PodTemplate) -> Manifest:
     """Return the fields of the pod spec that replicas and Jobs share."""
-    optional = {
-        "serviceAccountName": template.service_account_name,
-        # The API server fills in this alias. Unless we own it too, it brings back a removed serviceAccountName.
-        "serviceAccount": template.service_account_name,
-        "runtimeClassName": template.runtime_class_name,
-        "priorityClassName": template.priority_class_name,
-        "imagePullSecrets": template.image_pull_secrets,
-        "nodeSelector": template.node_selector,
-        "tolerations": template.tolerations,
-        "dnsPolicy": template.dns_policy,
-        "dnsConfig": template.dns_config,
-        "hostAliases": template.host_aliases,
-    }
+    given = template.to_json()
+    optional = {name: given.get(name) for name in SHARED_POD_FIELDS}
+    # The API server fills in this alias. Unless we own it too, it brings back a removed serviceAccountName.
+    optional["serviceAccount"] = template.service_account_name
     return {
         "enableServiceLinks": False,
         # No user or group id: the image has its own, and OpenShift refuses ids that it has not assigned.
@@ -340,7 +329,8 @@ def build_object(identity: Identity, *, api_version: str, kind: str, name: str, 
     }
 
 
-def _build_rollout_fields(rollout: RolloutSpec) -> Manifest:
+def _build_rollout_fields(resource: Resource) -> Manifest:
+    rollout = resource.spec.rollout
     limits = {"maxSurge": rollout.max_surge, "maxUnavailable": rollout.max_unavailable}
     fields: Manifest = {"strategy": {"type": "RollingUpdate", "rollingUpdate": limits}}
     if rollout.progress_deadline_seconds is not None:
@@ -367,61 +357,23 @@ def _build_pod_spec(resource: Resource, *, topic_id: str, owner: str, image: str
 
 def _build_container(resource: Resource, *, topic_id: str, owner: str, image: str) -> Manifest:
     spec = resource.spec
-    environment: list[Manifest] = [
-        {"name": constants.ENV_LOG, "value": build_log_url(spec.kafka.bootstrap_servers, spec.topic.name)},
-        {"name": ENV_TOPIC_ID, "value": topic_id},
-        {"name": constants.ENV_OWNER, "value": owner},
-        {"name": constants.ENV_WRITE_MODE, "value": spec.write_mode.value},
-        {"name": constants.ENV_NAME, "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}},
-        {"name": constants.ENV_HTTP_PORT, "value": str(HTTP_PORT)},
-        {"name": constants.ENV_ADMIN_PORT, "value": str(ADMIN_PORT)},
-        {"name": constants.ENV_SHED_AT_LAG_SECONDS, "value": f"{spec.reads.shed_at_lag_seconds:g}"},
-        {"name": constants.ENV_DEFAULT_CONSISTENCY, "value": spec.reads.default_consistency.value.lower()},
-        {"name": constants.ENV_DEFAULT_MAX_LAG_SECONDS, "value": str(spec.reads.max_lag_seconds)},
-        *kafka_settings.build_environment(spec.kafka),
-        *_build_access_environment(resource),
-        *_build_encryption_environment(resource),
+    variables = _build_environment(resource, topic_id=topic_id, owner=owner)
+    environment = [
+        {"name": name, "value" if isinstance(value, str) else "valueFrom": value}
+        for name, value in variables.items()
+        if value is not None
     ]
-    if all(variable["name"] != constants.ENV_ZONE for variable in spec.pod_template.env):
-        # Kubernetes 1.35 and newer copies this label from the node (KEP-4742, feature gate
-        # PodTopologyLabelsAdmission). Without it, the variable is empty.
-        zone = {"fieldPath": "metadata.labels['topology.kubernetes.io/zone']"}
-        environment.append({"name": constants.ENV_ZONE, "valueFrom": {"fieldRef": zone}})
-    if resource.binding is not None and resource.binding.first_offset:
-        environment.append({"name": constants.ENV_FIRST_OFFSET, "value": str(resource.binding.first_offset)})
-    if resource.binding is not None and resource.binding.lost_revision:
-        environment.append({"name": constants.ENV_LOST_REVISION, "value": str(resource.binding.lost_revision)})
-    if declared := format_settings(spec.topic.declared_config, separator=","):
-        environment.append({"name": constants.ENV_DECLARED_CONFIG, "value": declared})
-    if spec.max_bytes is not None:
-        environment.append({"name": constants.ENV_MAX_BYTES, "value": str(spec.max_bytes)})
-    if spec.history.retention_seconds is not None:
-        environment.append({"name": constants.ENV_IDEMPOTENCY_SECONDS, "value": str(IDEMPOTENCY_SECONDS)})
-    if not spec.history.record_users:
-        environment.append({"name": constants.ENV_RECORD_USERS, "value": "false"})
-    if not spec.console.enabled:
-        environment.append({"name": constants.ENV_CONSOLE, "value": "false"})
-    ports: list[Manifest] = [
-        {"name": "http", "containerPort": HTTP_PORT, "protocol": "TCP"},
-        {"name": "admin", "containerPort": ADMIN_PORT, "protocol": "TCP"},
-    ]
+    ports = {"http": HTTP_PORT, "admin": ADMIN_PORT}
     if spec.write_mode is WriteMode.LEADER:
-        environment += _build_leader_environment(spec.leader.lease_seconds)
-        ports.append({"name": "peer", "containerPort": constants.PEER_PORT, "protocol": "TCP"})
-        if spec.start_from is not None:
-            environment.append({"name": constants.ENV_START_FROM, "value": spec.start_from.value.lower()})
-        if spec.bootstrap is not None or (resource.binding is not None and resource.binding.rescued):
-            environment.append({"name": constants.ENV_AWAIT_RESTORE, "value": "true"})
-        # The replicas are ReadOnly while the write mode changes, and can't serve etcd's API then.
-        if (etcd_endpoint := build_etcd_endpoint(resource)) is not None:
-            environment += _build_etcd_environment(spec.etcd, etcd_endpoint)
-            ports.append({"name": "etcd", "containerPort": ETCD_PORT, "protocol": "TCP"})
+        ports["peer"] = constants.PEER_PORT
+    if constants.ENV_ETCD_PORT in variables:
+        ports["etcd"] = ETCD_PORT
     container: Manifest = {
         "name": CONTAINER,
         "image": image,
         "command": ["sharedlogkv-replica"],
         "env": [*environment, *spec.pod_template.env],
-        "ports": ports,
+        "ports": [{"name": name, "containerPort": port, "protocol": "TCP"} for name, port in ports.items()],
         "volumeMounts": [*_build_volume_mounts(resource), *spec.pod_template.volume_mounts],
         # On a busy node, Python may take longer to start than the liveness probe allows.
         "startupProbe": _build_probe("/livez", period_seconds=1, timeout_seconds=5, failures=600),
@@ -463,56 +415,75 @@ def _build_volume_mounts(resource: Resource) -> list[Manifest]:
     return [{"name": name, "mountPath": f"{MOUNT_ROOT}/{name}", "readOnly": True} for name in names]
 
 
-def _build_access_environment(resource: Resource) -> list[Manifest]:
+def _build_environment(resource: Resource, *, topic_id: str, owner: str) -> Variables:
+    """Return the replica's variables. Keep their order, because another order restarts every store."""
+    spec, binding, encryption = resource.spec, resource.binding, resource.encryption
+    has_own_zone = any(variable["name"] == constants.ENV_ZONE for variable in spec.pod_template.env)
+    return {
+        constants.ENV_LOG: build_log_url(spec.kafka.bootstrap_servers, spec.topic.name),
+        ENV_TOPIC_ID: topic_id,
+        constants.ENV_OWNER: owner,
+        constants.ENV_WRITE_MODE: spec.write_mode.value,
+        "SLKV_REPLICA_NAME": _refer_to_pod("metadata.name"),
+        "SLKV_REPLICA_HTTP_PORT": str(HTTP_PORT),
+        "SLKV_REPLICA_ADMIN_PORT": str(ADMIN_PORT),
+        "SLKV_REPLICA_SHED_AT_LAG_SECONDS": f"{spec.reads.shed_at_lag_seconds:g}",
+        "SLKV_REPLICA_DEFAULT_CONSISTENCY": spec.reads.default_consistency.value.lower(),
+        "SLKV_REPLICA_DEFAULT_MAX_LAG_SECONDS": str(spec.reads.max_lag_seconds),
+        **kafka_settings.build_environment(spec.kafka),
+        **_build_access_environment(resource),
+        "SLKV_REPLICA_ENCRYPTION_KEYS_DIR": f"{MOUNT_ROOT}/{constants.KEYS_VOLUME}" if encryption else None,
+        constants.ENV_ENCRYPTION_KEY: encryption.key if encryption else None,
+        # Kubernetes 1.35 and newer copies this label from the node (KEP-4742, feature gate
+        # PodTopologyLabelsAdmission). Without it, the variable is empty.
+        constants.ENV_ZONE: None if has_own_zone else _refer_to_pod("metadata.labels['topology.kubernetes.io/zone']"),
+        constants.ENV_FIRST_OFFSET: str(binding.first_offset) if binding and binding.first_offset else None,
+        constants.ENV_LOST_REVISION: str(binding.lost_revision) if binding and binding.lost_revision else None,
+        **build_variables(spec, Scope.ALL),
+        **(_build_leader_environment(resource) if spec.write_mode is WriteMode.LEADER else {}),
+    }
+
+
+def _build_access_environment(resource: Resource) -> Variables:
     """Return the variables for TLS and for the access rules."""
     tls, own = resource.spec.tls, f"{MOUNT_ROOT}/{REPLICA_VOLUME}"
     values = {
-        constants.ENV_ACCESS_FILE: f"{own}/{constants.ACCESS_ENTRY}",
-        constants.ENV_INTERNAL_TLS_CERTIFICATE_FILE: f"{own}/{constants.CERTIFICATE_ENTRY}",
-        constants.ENV_INTERNAL_TLS_KEY_FILE: f"{own}/{constants.KEY_ENTRY}",
-        constants.ENV_INTERNAL_TLS_CA_FILE: f"{own}/{constants.CA_ENTRY}",
-        constants.ENV_INTERNAL_TLS_NAME: resource.identity.host,
+        "SLKV_REPLICA_ACCESS_FILE": f"{own}/{constants.ACCESS_ENTRY}",
+        "SLKV_REPLICA_INTERNAL_TLS_CERTIFICATE_FILE": f"{own}/{constants.CERTIFICATE_ENTRY}",
+        "SLKV_REPLICA_INTERNAL_TLS_KEY_FILE": f"{own}/{constants.KEY_ENTRY}",
+        "SLKV_REPLICA_INTERNAL_TLS_CA_FILE": f"{own}/{constants.CA_ENTRY}",
+        "SLKV_REPLICA_INTERNAL_TLS_NAME": resource.identity.host,
     }
     if tls.mode is TlsMode.ENABLED:
         folder = own if tls.secret_ref is None else f"{MOUNT_ROOT}/{TLS_VOLUME}"
         values[constants.ENV_TLS_CERTIFICATE_FILE] = f"{folder}/{constants.CERTIFICATE_ENTRY}"
-        values[constants.ENV_TLS_KEY_FILE] = f"{folder}/{constants.KEY_ENTRY}"
+        values["SLKV_REPLICA_TLS_KEY_FILE"] = f"{folder}/{constants.KEY_ENTRY}"
     if tls.client_ca_secret_ref is not None:
-        values[constants.ENV_TLS_CLIENT_CA_FILE] = f"{MOUNT_ROOT}/{CLIENT_CA_VOLUME}/{constants.CA_ENTRY}"
-    return [{"name": name, "value": value} for name, value in values.items()]
+        values["SLKV_REPLICA_TLS_CLIENT_CA_FILE"] = f"{MOUNT_ROOT}/{CLIENT_CA_VOLUME}/{constants.CA_ENTRY}"
+    return values
 
 
-def _build_encryption_environment(resource: Resource) -> list[Manifest]:
-    if resource.encryption is None:
-        return []
-    return [
-        {"name": constants.ENV_ENCRYPTION_KEYS_DIR, "value": f"{MOUNT_ROOT}/{constants.KEYS_VOLUME}"},
-        {"name": constants.ENV_ENCRYPTION_KEY, "value": resource.encryption.key},
-    ]
+def _build_leader_environment(resource: Resource) -> Variables:
+    """Return the variables for the election, for connections between replicas, and for all that needs a leader."""
+    spec, is_rescued = resource.spec, resource.binding is not None and resource.binding.rescued
+    values: Variables = {
+        "SLKV_REPLICA_LEASE_SECONDS": f"{spec.leader.lease_seconds:g}",
+        "SLKV_REPLICA_PEER_PORT": str(constants.PEER_PORT),
+        "POD_IP": _refer_to_pod("status.podIP"),  # Kubernetes expands only a variable that is defined earlier.
+        "SLKV_REPLICA_PEER_ADDRESS": "$(POD_IP)",
+        "SLKV_REPLICA_PEER_SECRET_FILE": f"{MOUNT_ROOT}/{REPLICA_VOLUME}/{constants.PEER_SECRET_ENTRY}",
+        **build_variables(spec, Scope.LEADER_MODE),
+        constants.ENV_AWAIT_RESTORE: "true" if spec.bootstrap is not None or is_rescued else None,
+    }
+    # The replicas are ReadOnly while the write mode changes, and can't serve etcd's API then.
+    if (endpoint := build_etcd_endpoint(resource)) is None:
+        return values
+    etcd = {constants.ENV_ETCD_PORT: str(ETCD_PORT), "SLKV_REPLICA_ETCD_ADVERTISE_URLS": endpoint}
+    return {**values, **etcd, **build_variables(spec, Scope.ETCD_API)}
 
 
-def _build_etcd_environment(etcd: EtcdSpec, endpoint: str) -> list[Manifest]:
-    values = {constants.ENV_ETCD_PORT: str(ETCD_PORT), constants.ENV_ETCD_ADVERTISE_URLS: endpoint}
-    if etcd.user_management:
-        values[constants.ENV_ETCD_USER_MANAGEMENT] = "true"
-    if etcd.max_txn_ops is not None:
-        values[constants.ENV_MAX_TXN_OPS] = str(etcd.max_txn_ops)
-    return [{"name": name, "value": value} for name, value in values.items()]
-
-
-def _build_leader_environment(lease_seconds: float) -> list[Manifest]:
-    """Return the variables for the election and for connections between replicas."""
-    return [
-        {"name": constants.ENV_LEASE_SECONDS, "value": f"{lease_seconds:g}"},
-        {"name": constants.ENV_PEER_PORT, "value": str(constants.PEER_PORT)},
-        # Kubernetes expands $(POD_IP) only if the variable is defined earlier in the list.
-        {"name": "POD_IP", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}},
-        {"name": constants.ENV_PEER_ADDRESS, "value": "$(POD_IP)"},
-        {
-            "name": constants.ENV_PEER_SECRET_FILE,
-            "value": f"{MOUNT_ROOT}/{REPLICA_VOLUME}/{constants.PEER_SECRET_ENTRY}",
-        },
-    ]
+def _refer_to_pod(field_path: str) -> JsonObject:
+    return {"fieldRef": {"fieldPath": field_path}}
 
 
 def _build_probe(path: str, *, period_seconds: int, timeout_seconds: int, failures: int = 3) -> Manifest:

@@ -14,6 +14,7 @@ from sharedlogkv_operator.core.children.manifests import Manifest, add_metadata,
 from sharedlogkv_operator.core.children.scaling import count_replicas, read_replicas
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
 from sharedlogkv_operator.core.model.pods import MEMORY_LABEL, read_encryption, read_template_variables
+from sharedlogkv_operator.core.model.replica_settings import SETTINGS, list_values
 from sharedlogkv_operator.core.model.resource import Resource
 
 GENERATION_LABEL: Final = f"{names.GROUP}/applied-generation"
@@ -41,7 +42,7 @@ NON_POD_FIELDS: Final = frozenset(
     {"replicas", "suspend", "autoscaling", "rollout", "disruptionBudget", "inheritedMetadata"}
     | {"service", "networkPolicy", "access", "backup", "jobTemplate"}
 )
-"""The fields of the spec from which no part of the replicas' pod template is built."""
+"""The fields of the spec from which no part of the replicas' pod template is built, except by a row of `SETTINGS`."""
 
 URGENT_VARIABLES: Final = (
     constants.ENV_LOG,
@@ -167,7 +168,12 @@ def _digest_template(wanted: Manifest) -> str:
 
 def _digest_settings(resource: Resource) -> str:
     stored = get_object(resource.raw, "spec")
-    return compute_digest({name: value for name, value in stored.items() if name not in NON_POD_FIELDS})
+    fields = {name: value for name, value in stored.items() if name not in NON_POD_FIELDS}
+    for setting in SETTINGS:
+        is_left_out = setting.variable and setting.field.partition(".")[0] in NON_POD_FIELDS
+        if is_left_out and (values := list_values(stored, setting.field)):
+            fields[setting.field] = values
+    return compute_digest(fields)
 
 
 def _read_urgent_settings(deployment: JsonObject) -> object:

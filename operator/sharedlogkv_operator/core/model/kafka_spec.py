@@ -4,11 +4,15 @@
 """
 
 from collections.abc import Mapping
+from typing import Annotated
 
 import msgspec
 
-from sharedlogkv.kafka.login import AWS_AUDIENCE, find_google_audience
+from sharedlogkv.inputs.addresses import parse_brokers
+from sharedlogkv.inputs.typed import parse_word
+from sharedlogkv.kafka.login import AWS_AUDIENCE, MECHANISMS, find_google_audience
 from sharedlogkv_operator.core.json_fields import ApiStruct
+from sharedlogkv_operator.core.model.spec_forms import HttpsUrl, parsed_by
 
 CA, CERTIFICATE, KEY, PASSWORD, OAUTH_CA = "ca.crt", "client.crt", "client.key", "password", "oauth-ca.crt"
 """The names of the mounted files."""
@@ -81,7 +85,7 @@ class PropertiesFile(ApiStruct, frozen=True):
 class OAuth(ApiStruct, frozen=True):
     """`spec.kafka.sasl.oauth`."""
 
-    token_url: str
+    token_url: HttpsUrl
     scope: str | None = None
     ca_secret_ref: SecretKey | None = None
     client_assertion: TokenAudience | None = None
@@ -91,7 +95,7 @@ class OAuth(ApiStruct, frozen=True):
 class Sasl(ApiStruct, frozen=True):
     """`spec.kafka.sasl`."""
 
-    mechanism: str
+    mechanism: Annotated[str, parsed_by(lambda text: parse_word(text, MECHANISMS))]
     username: str | None = None
     password_secret_ref: SecretKey | None = None
     oauth: OAuth | None = None
@@ -104,7 +108,7 @@ class Sasl(ApiStruct, frozen=True):
 class KafkaSpec(ApiStruct, frozen=True):
     """`spec.kafka`."""
 
-    bootstrap_servers: str
+    bootstrap_servers: Annotated[str, parsed_by(lambda text: ",".join(map(str, parse_brokers(text))))]
     tls: Tls | None = None
     sasl: Sasl | None = None
     client_properties_secret_ref: PropertiesFile | None = None

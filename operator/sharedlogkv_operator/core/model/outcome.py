@@ -11,10 +11,10 @@ from sharedlogkv_operator.core.model.backup_status import BackupStatus, RestoreS
 from sharedlogkv_operator.core.model.client_trust import ClientTrust
 from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.encryption import EncryptionSpec
-from sharedlogkv_operator.core.model.features import list_unsupported_fields
 from sharedlogkv_operator.core.model.leader import Leadership, find_leadership
 from sharedlogkv_operator.core.model.log_progress import Progress
 from sharedlogkv_operator.core.model.pods import DeploymentView, PodView, has_current_first_offset
+from sharedlogkv_operator.core.model.replica_settings import list_unsupported_fields
 from sharedlogkv_operator.core.model.replica_warnings import (
     ReplicaWarning,
     parse_refusals,

@@ -2,17 +2,20 @@
 
 Each struct mirrors an object of the CRD, with `snake_case` for `camelCase`. The CRD describes and validates the fields
 and fills in their defaults. So a field has a default here only if it may be absent from a stored resource.
+Its type also says which text it accepts; see `spec_forms`.
 """
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import Enum
-from typing import Self, TypeVar
+from typing import Annotated, Final, Literal, Self, TypeVar
 
 import msgspec
-from msgspec import structs
+from msgspec import inspect, structs
 
+from sharedlogkv.inputs.addresses import parse_origin
+from sharedlogkv.inputs.typed import parse_size, parse_word
 from sharedlogkv.kafka.topic_settings import MIN_COMPACTION_LAG
 from sharedlogkv_operator.core.autoscaler.policy import Policy
 from sharedlogkv_operator.core.errors import ResourceGone, SpecInvalid
@@ -20,10 +23,14 @@ from sharedlogkv_operator.core.json_fields import ApiStruct, JsonObject, get_obj
 from sharedlogkv_operator.core.model.backup_spec import BackupSpec, BootstrapSpec, JobTemplate
 from sharedlogkv_operator.core.model.encryption import EncryptionSpec, EncryptionStatus
 from sharedlogkv_operator.core.model.kafka_spec import KafkaSpec, SecretKey, SecretName
-from sharedlogkv_operator.core.model.spec_forms import normalize_spec
+from sharedlogkv_operator.core.model.spec_forms import REMEDY, Bytes, Seconds, list_forms, normalize, parsed_by
 from sharedlogkv_operator.core.model.zones import has_topology_mode
 
 T = TypeVar("T")
+
+# The access file gets these objects with all their members, including those of a newer CRD.
+Limits = Annotated[JsonObject, parsed_by(parse_size, "readBytesPerSecond", "writeBytesPerSecond")]
+Rule = Annotated[JsonObject, parsed_by(lambda text: parse_word(text, ("read", "write", "admin", "monitor")), "actions")]
 
 
 class WriteMode(Enum):
@@ -124,29 +131,29 @@ class TopicSpec(ApiStruct, frozen=True):
 class LeaderSpec(ApiStruct, frozen=True):
     """`spec.leader`."""
 
-    lease_seconds: float
+    lease_seconds: Seconds
 
 
 class ReadsSpec(ApiStruct, frozen=True):
     """`spec.reads`."""
 
     default_consistency: Consistency
-    max_lag_seconds: float
-    shed_at_lag_seconds: float
+    max_lag_seconds: Seconds
+    shed_at_lag_seconds: Seconds
     max_lag_ms: int | None = None  # deprecated: `reconcile.legacy` replaces it
 
 
 class ScaleUp(ApiStruct, frozen=True):
     """`spec.autoscaling.behavior.scaleUp`."""
 
-    stabilization_window_seconds: float
+    stabilization_window_seconds: Seconds
 
 
 class ScaleDown(ApiStruct, frozen=True):
     """`spec.autoscaling.behavior.scaleDown`."""
 
-    stabilization_window_seconds: float
-    period_seconds: float
+    stabilization_window_seconds: Seconds
+    period_seconds: Seconds
 
 
 class ScalingBehavior(ApiStruct, frozen=True):
@@ -162,12 +169,12 @@ class Autoscaling(ApiStruct, frozen=True):
     mode: ScalingMode
     min_replicas: int
     max_replicas: int
-    target_lag_seconds: float
-    catch_up_seconds: float
+    target_lag_seconds: Seconds
+    catch_up_seconds: Seconds
     read_utilization: int
     behavior: ScalingBehavior
-    max_broker_egress_bytes_per_second: int | None = None
-    max_memory: int | None = None  # in bytes
+    max_broker_egress_bytes_per_second: Bytes | None = None
+    max_memory: Bytes | None = None
 
 
 class PodTemplate(ApiStruct, frozen=True):
@@ -201,7 +208,7 @@ class RolloutSpec(ApiStruct, frozen=True):
 
     max_surge: int | str = 1
     max_unavailable: int | str = 0
-    progress_deadline_seconds: float | None = None
+    progress_deadline_seconds: Seconds | None = None
 
     @property
     def stops_replicas_first(self) -> bool:
@@ -226,15 +233,15 @@ class InheritedMetadata(ApiStruct, frozen=True):
 class ServiceSpec(ApiStruct, frozen=True):
     """`spec.service`."""
 
-    type: str
-    traffic_distribution: str | None = None
+    type: Literal["ClusterIP", "NodePort", "LoadBalancer"]
+    traffic_distribution: Literal["PreferClose", "None"] | None = None
     move_clients: bool = True
     annotations: Mapping[str, str] = {}
     load_balancer_class: str | None = None
     load_balancer_source_ranges: Sequence[str] = ()
-    external_traffic_policy: str | None = None
-    ip_family_policy: str | None = None
-    ip_families: Sequence[str] = ()
+    external_traffic_policy: Literal["Cluster", "Local"] | None = None
+    ip_family_policy: Literal["SingleStack", "PreferDualStack", "RequireDualStack"] | None = None
+    ip_families: Sequence[Literal["IPv4", "IPv6"]] = ()
 
 
 class EtcdSpec(ApiStruct, frozen=True):
@@ -254,7 +261,7 @@ class ConsoleSpec(ApiStruct, frozen=True):
 class HistorySpec(ApiStruct, frozen=True):
     """`spec.history`."""
 
-    retention_seconds: float | None = None
+    retention_seconds: Seconds | None = None
     record_users: bool = True
 
 
@@ -276,20 +283,20 @@ class User(ApiStruct, frozen=True):
     """An item of `spec.access.users`."""
 
     name: str
-    rules: Sequence[JsonObject]
+    rules: Sequence[Rule]
     secret_name: str | None = None
     token_secret_refs: Sequence[SecretKey] = ()
     token_hashes: Sequence[str] = ()
     common_names: Sequence[str] = ()
     service_accounts: Sequence[ServiceAccount] = ()
-    limits: JsonObject | None = None
+    limits: Limits | None = None
 
 
 class Quota(ApiStruct, frozen=True):
     """An item of `spec.access.quotas`."""
 
     prefix: str
-    max_bytes: int
+    max_bytes: Bytes
 
 
 class HistoryStart(ApiStruct, frozen=True):
@@ -304,11 +311,11 @@ class AccessSpec(ApiStruct, frozen=True):
 
     mode: AccessMode
     users: Sequence[User] = ()
-    limits: Mapping[str, object] = {}
+    limits: Limits = msgspec.field(default_factory=dict)
     quotas: Sequence[Quota] = ()
-    default_quota_bytes: int | None = None
+    default_quota_bytes: Bytes | None = None
     history_starts: Sequence[HistoryStart] = ()
-    cors_origins: Sequence[str] = ()
+    cors_origins: Sequence[Annotated[str, parsed_by(parse_origin)]] = ()
 
     @property
     def has_service_accounts(self) -> bool:
@@ -320,7 +327,7 @@ class TlsSpec(ApiStruct, frozen=True):
     """`spec.tls`."""
 
     mode: TlsMode
-    ca_overlap_seconds: float
+    ca_overlap_seconds: Seconds
     secret_ref: SecretName | None = None
     dns_names: Sequence[str] = ()
     client_ca_secret_ref: SecretKey | None = msgspec.field(default=None, name="clientCASecretRef")
@@ -349,7 +356,7 @@ class Spec(ApiStruct, frozen=True, kw_only=True):
     replicas: int  # `parse_resource` sets 0 for a suspended store
     autoscaling: Autoscaling
     start_from: StartSource | None = None
-    max_bytes: int | None = None
+    max_bytes: Bytes | None = None
     image: str | None = None
     resources: Mapping[str, object] = {}
     pod_template: PodTemplate = PodTemplate()
@@ -400,6 +407,9 @@ class Spec(ApiStruct, frozen=True, kw_only=True):
     def starts_from_peers(self) -> bool:
         """True if a new replica tries to get its data from a running replica."""
         return self.write_mode is WriteMode.LEADER and self.start_from is not StartSource.LOG
+
+
+FORMS: Final = dict(list_forms(inspect.type_info(Spec)))
 
 
 class TopicOrigin(Enum):
@@ -587,7 +597,7 @@ def parse_resource(raw: JsonObject) -> Resource:
         SpecInvalid: a field is missing or has a wrong type, so the installed CRD is of another version.
     """
     partial = parse_partial_resource(raw)
-    identity, spec = partial.identity, _convert(normalize_spec(raw.get("spec")), Spec, path="spec")
+    identity, spec = partial.identity, _convert(normalize(raw.get("spec"), FORMS), Spec, path="spec")
     binding, name = _parse_binding(partial), spec.topic.name or f"{identity.namespace}.{identity.name}"
     topic = structs.replace(spec.topic, name=name if binding is None else binding.name)
     if (seconds := spec.history.retention_seconds) is not None:
@@ -609,5 +619,4 @@ def _convert(value: object, struct: type[T], *, path: str) -> T:
         return msgspec.convert(value, struct)
     except msgspec.ValidationError as error:
         problem = str(error).replace("`$", f"`{path}")
-        remedy = "change the value, or install the operator and the CRD of the release that knows it"
-        raise SpecInvalid(f"{path} can't be read ({problem}): {remedy}") from error
+        raise SpecInvalid(f"{path} can't be read ({problem}): {REMEDY}") from error

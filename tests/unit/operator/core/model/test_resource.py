@@ -1,21 +1,16 @@
 """Parsing of a SharedLogKV."""
 
-from typing import get_args
-
 import pytest
-from msgspec import Struct, structs
 
 from sharedlogkv_operator.core.errors import SpecInvalid
 from sharedlogkv_operator.core.model.resource import (
     Consistency,
     ReadsSpec,
-    Spec,
     TopicBinding,
     TopicOrigin,
     WriteMode,
     parse_resource,
 )
-from tests.support.operator.crd import CRD
 from tests.support.operator.objects import Manifest, build_resource, build_resource_body
 
 
@@ -105,15 +100,3 @@ def test_a_write_keeps_spec_and_version_if_a_user_changed_the_spec_meanwhile() -
     written = build_resource_body(spec={"replicas": 5}, metadata={"resourceVersion": "3", "generation": 2})
     after = before.after_write(written)
     assert (after.spec, after.identity) == (before.spec, before.identity)
-
-
-def test_the_structs_have_the_fields_of_the_crd() -> None:
-    def compare(struct: type[Struct], schema: Manifest) -> None:
-        fields = {field.encode_name: field.type for field in structs.fields(struct)}
-        assert fields.keys() == schema["properties"].keys(), struct.__name__
-        for name, annotation in fields.items():
-            for member in (annotation, *get_args(annotation)):
-                if isinstance(member, type) and issubclass(member, Struct):
-                    compare(member, schema["properties"][name].get("items", schema["properties"][name]))
-
-    compare(Spec, CRD["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"])

@@ -3,37 +3,8 @@
 import pytest
 
 from sharedlogkv_operator.core.children.manifests import build_deployment
-from sharedlogkv_operator.core.model.spec_forms import FORMS
-from tests.support.operator.crd import CRD
 from tests.support.operator.objects import build_autoscaling, build_resource
 from tests.support.operator.world import settled
-from tools.generate.reference.resource import list_words
-
-
-def list_fields(schema, path=()):
-    yield ".".join(path), schema
-    if "items" in schema:
-        yield from list_fields(schema["items"], path)
-    for name, child in schema.get("properties", {}).items():
-        if name not in ("podTemplate", "resources"):  # Kubernetes defines their forms
-            yield from list_fields(child, (*path, name))
-
-
-SCHEMA = CRD["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
-FIELDS = dict(list_fields(SCHEMA["properties"]["spec"]))
-
-
-@pytest.mark.parametrize("path", [path for path, field in FIELDS.items() if "enum" in field])
-def test_the_crd_and_the_operator_know_each_word_in_the_usual_letter_cases(path):
-    for word in list_words(FIELDS[path]):
-        assert {word.lower(), word.upper()} <= set(FIELDS[path]["enum"])
-        assert FORMS[path](word.swapcase()) == word
-
-
-def test_each_duration_and_size_may_be_text():
-    paths = {path for path in FIELDS if path.endswith(("Seconds", "Bytes", "BytesPerSecond"))} - {"maxLagSeconds"}
-    assert paths <= FORMS.keys() <= FIELDS.keys()
-    assert [path for path in paths if "pattern" not in FIELDS[path]] == []
 
 
 def test_another_spelling_changes_no_pod():

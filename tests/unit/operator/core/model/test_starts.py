@@ -3,8 +3,8 @@
 import pytest
 
 from sharedlogkv_operator.core.children.manifests import build_deployment
-from sharedlogkv_operator.core.model.features import list_unsupported_fields
 from sharedlogkv_operator.core.model.pods import read_template_variables
+from sharedlogkv_operator.core.model.replica_settings import list_unsupported_fields
 from sharedlogkv_replica.replication.status import FEATURES
 from tests.support.operator.objects import build_resource
 from tests.support.operator.statuses import parse_replica_status

@@ -1,0 +1,209 @@
+"""Each field of the resource has all its parts. A failure names the missing step of the recipe in CONTRIBUTING.md."""
+
+import copy
+from collections.abc import Iterator
+from dataclasses import dataclass
+from functools import cache
+from typing import get_args
+
+import pytest
+from msgspec import Struct, structs
+
+from sharedlogkv.api.reasons import Reason
+from sharedlogkv_operator.core.access.access_file import Issuer, build_access_file
+from sharedlogkv_operator.core.backup.job_manifests import build_cron_job, build_restore_job
+from sharedlogkv_operator.core.children import manifests
+from sharedlogkv_operator.core.children.upgrade import Turn, add_upgrade_labels, has_new_pod_settings
+from sharedlogkv_operator.core.model.conditions import Finding
+from sharedlogkv_operator.core.model.outcome import Outcome
+from sharedlogkv_operator.core.model.replica_settings import SETTINGS
+from sharedlogkv_operator.core.model.resource import FORMS, Resource, Spec, parse_partial_resource
+from sharedlogkv_operator.core.status.status import KEPT_FIELDS, build_status
+from sharedlogkv_operator.core.topic.topic import build_topic_config
+from sharedlogkv_operator.core.upgrade.cron_job import CRON_JOB_FIELDS
+from tests.support.operator.crd import SPEC, STATUS, Schema
+from tests.support.operator.jobs import BACKUP
+from tests.support.operator.objects import Manifest, build_resource, build_resource_body
+from tests.support.operator.world import START, World
+from tools.generate.reference.resource import list_words
+
+BASE = build_resource_body(spec={"backup": BACKUP, "etcd": {"enabled": True}})["spec"]
+
+USED_ELSEWHERE = {
+    *("kafka.tls.trustReplacedCAs", "encryption.secretName", "encryption.key", "networkPolicy.enabled"),
+    *("topic.replicationFactor", "topic.adoptionPolicy", "topic.driftPolicy", "topic.reclaimPolicy"),
+    *("topic.allowDataLoss", "reads.maxLagMs", "maxLagSeconds", "autoscaling.mode", "autoscaling.maxMemory"),
+    *("access.users.secretName", "access.users.commonNames", "tls.dnsNames", "tls.caOverlapSeconds"),
+}
+"""The fields that `build_outputs` does not show, because only a step of a pass uses them."""
+
+OLDER_THAN_FEATURES = {
+    "topic.declaredConfig",
+    "maxBytes",
+    "history.retentionSeconds",
+    "history.recordUsers",
+    "console.enabled",
+}
+
+ALWAYS_RENEWED = {"leader", "lagSeconds", "plan", "scaling"}
+"""The fields of the status that a pass removes if it could not observe them."""
+
+
+def list_fields(schema: Schema, path: str = "") -> Iterator[tuple[str, Schema]]:
+    """Yield each field with its schema. A list has the schema of its items."""
+    for name, field in schema.get("properties", {}).items():
+        yield f"{path}{name}", field.get("items", field)
+        yield from list_fields(field.get("items", field), f"{path}{name}.")
+
+
+FIELDS = dict(list_fields(SPEC))
+LEAVES = [path for path, field in FIELDS.items() if "properties" not in field]
+OWN_FIELDS = {path: field for path, field in FIELDS.items() if not path.startswith(("podTemplate.", "resources."))}
+"""Kubernetes defines the forms of the other fields."""
+
+
+def list_samples(schema: Schema) -> list[object]:
+    """Return different values of the schema's type. They need not pass its rules."""
+    if "items" in schema:
+        return [[item] for item in list_samples(schema["items"])]
+    if schema.get("type") == "object" and "properties" not in schema:
+        return [{"name": "1"}, {"name": "2"}]
+    if "properties" in schema:
+        return [{name: list_samples(schema["properties"][name])[0] for name in schema.get("required", ())}]
+    if schema is FIELDS["access.corsOrigins"]:
+        return ["https://a.example", "https://b.example"]
+    return list_words(schema) or {"string": ["a", "b"], "boolean": [True, False]}.get(schema.get("type"), [7, 80_000])
+
+
+def set_field(parent: Manifest, schema: Schema, path: str, choice: int) -> None:
+    """Give a field one of its samples, and create its parents."""
+    name, _, rest = path.partition(".")
+    field = schema["properties"][name]
+    if not rest:
+        parent[name] = list_samples(field)[choice]
+    elif "items" in field:
+        set_field(parent.setdefault(name, list_samples(field)[0])[0], field["items"], rest, choice)
+    else:
+        set_field(parent.setdefault(name, list_samples(field)[0]), field, rest, choice)
+
+
+def build_outputs(resource: Resource) -> Manifest:
+    """Return what the operator's pure functions make of a spec."""
+    spec, issuer = resource.spec, Issuer("https://cluster.example", ())
+    return {
+        "deployment": manifests.build_deployment(resource, topic_id="t", owner="o", default_image="i"),
+        "cron job": build_cron_job(resource, spec.backup, default_image="i", is_suspended=False),
+        "restore": spec.bootstrap and build_restore_job(resource, spec.bootstrap, default_image="i"),
+        "service": manifests.build_service(resource, kubernetes_version=(1, 99)),
+        "network policy": manifests.build_network_policy(resource, admin_clients=None),
+        "budget": manifests.build_pod_disruption_budget(resource),
+        "access": build_access_file(resource, built_in_tokens={}, secrets={"a": {}, "b": {}}, issuer=issuer),
+        "topic": build_topic_config(spec.topic),
+        "scaling": spec.scaling_policy,
+    }
+
+
+def build_sample(path: str, choice: int, *, generation: int) -> Resource:
+    spec = copy.deepcopy(BASE)
+    set_field(spec, SPEC, path, choice)
+    return build_resource(spec=spec, metadata={"generation": generation})
+
+
+@dataclass(frozen=True)
+class Edit:
+    """A store before and after an edit of one field, and the outputs of both."""
+
+    old: Resource
+    new: Resource
+    before: Manifest
+    after: Manifest
+
+
+@cache
+def edit(path: str) -> Edit:
+    old, new = build_sample(path, 0, generation=1), build_sample(path, -1, generation=2)
+    return Edit(old, new, build_outputs(old), build_outputs(new))
+
+
+def test_the_structs_have_the_fields_of_the_crd() -> None:
+    def compare(struct: type[Struct], schema: Schema) -> None:
+        fields = {field.encode_name: field.type for field in structs.fields(struct)}
+        known = schema["properties"].keys()
+        assert not fields.keys() - known, f"add {fields.keys() - known} of {struct.__name__} to the CRD"
+        assert not known - fields.keys(), f"add a typed field for {known - fields.keys()} to {struct.__name__}"
+        for name, annotation in fields.items():
+            for member in (annotation, *get_args(annotation)):
+                if isinstance(member, type) and issubclass(member, Struct):
+                    compare(member, schema["properties"][name].get("items", schema["properties"][name]))
+
+    compare(Spec, SPEC)
+
+
+@pytest.mark.parametrize("path", [path for path, field in OWN_FIELDS.items() if "enum" in field])
+def test_the_operator_knows_each_word_of_the_crd_in_any_letter_case(path: str) -> None:
+    assert f"spec.{path}" in FORMS, f"give spec.{path} an Enum or a Literal as its type"
+    for word in list_words(FIELDS[path]):
+        assert FORMS[f"spec.{path}"](word.swapcase()) == word
+        assert {word.lower(), word.upper()} <= set(FIELDS[path]["enum"])
+
+
+def test_each_duration_and_size_may_be_text() -> None:
+    paths = {path for path in OWN_FIELDS if path.endswith(("Seconds", "Bytes", "BytesPerSecond"))} - {"maxLagSeconds"}
+    for path in paths:
+        assert f"spec.{path}" in FORMS, f"give spec.{path} the type Seconds or Bytes"
+        is_text = "pattern" in FIELDS[path] and "type" not in FIELDS[path]
+        assert is_text, f"in the CRD, make spec.{path} an int-or-string with the pattern *duration or *size"
+    assert FORMS.keys() <= {f"spec.{path}" for path in FIELDS}
+
+
+def test_each_field_has_an_effect() -> None:
+    unused = {path for path in LEAVES if edit(path).before == edit(path).after} - USED_ELSEWHERE
+    assert not unused, f"nothing uses {unused}: add a row to SETTINGS, or use the field in a manifest"
+
+
+def test_no_edit_of_the_pod_template_is_taken_for_an_upgrade() -> None:
+    for path in LEAVES:
+        before, after = edit(path).before["deployment"], edit(path).after["deployment"]
+        if before["spec"]["template"] != after["spec"]["template"]:
+            live = add_upgrade_labels(edit(path).old, before, {}, Turn.NOT_NEEDED, now=START)
+            assert has_new_pod_settings(edit(path).new, after, live), (
+                f"a store that waits for an upgrade would ignore spec.{path}: pass it on with a row of SETTINGS, "
+                f"or move it out of NON_POD_FIELDS"
+            )
+
+
+def test_no_edit_of_the_cron_job_is_taken_for_an_upgrade() -> None:
+    paths = [path for path in LEAVES if edit(path).before["cron job"] != edit(path).after["cron job"]]
+    sections = {path.partition(".")[0] for path in paths}
+    assert sections <= set(CRON_JOB_FIELDS), "a waiting store would ignore the edit: add the section to CRON_JOB_FIELDS"
+
+
+@pytest.mark.parametrize("setting", SETTINGS, ids=lambda setting: setting.field)
+def test_each_setting_has_a_field_and_a_feature(setting) -> None:
+    assert setting.field.replace("[]", "") in FIELDS, f"add spec.{setting.field} to the CRD, or correct its row"
+    if setting.field not in OLDER_THAN_FEATURES:
+        assert setting.feature is not None, f"add a Feature for spec.{setting.field}, because older images ignore it"
+
+
+@pytest.mark.asyncio
+async def test_the_status_of_a_store_with_many_fields_fits_the_crd() -> None:
+    """The fake API server checks each status. The fields that are left out need Secrets, or stop a pass."""
+    spec = copy.deepcopy(BASE)
+    for path in LEAVES:
+        if not path.startswith(("kafka.", "topic.", "tls.", "access.", "encryption.", "bootstrap.", "suspend")):
+            set_field(spec, SPEC, path, 0)
+    world = World()
+    world.create(spec=spec)
+    await world.reconcile()
+    world.serve()
+    await world.reconcile()
+    assert "leader" in world.status
+
+
+def test_a_pass_that_observes_nothing_keeps_the_status() -> None:
+    status = {name: list_samples(field)[0] for name, field in STATUS["properties"].items()} | {"conditions": []}
+    resource = parse_partial_resource(build_resource_body(status=status))
+    outcome = Outcome(Finding(Reason.KUBE_UNAVAILABLE, "down"), None)
+    lost = status.keys() - build_status(resource, outcome, [], now=START).keys() - ALWAYS_RENEWED
+    assert not lost, f"a pass that fails early would remove {lost} from the status: add it to KEPT_FIELDS"
+    assert set(KEPT_FIELDS) <= status.keys(), f"add {set(KEPT_FIELDS) - status.keys()} to the status in the CRD"
