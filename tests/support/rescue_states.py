@@ -6,6 +6,7 @@ from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.plugin.rescue.observation import Observation
 from sharedlogkv.cli.plugin.rescue.plan import RescueFile
 from sharedlogkv.cli.plugin.rescue.progress import Progress, describe_content
+from tests.support.operator.statuses import parse_replica_status
 
 NEW_FILE = RescueFile("/rescue.slkv.gz")
 HEADER = Header(7, "", 3, store="s", store_name="cluster/shop/orders")
@@ -27,18 +28,20 @@ def build_progress(request=None, *, name="shop.orders", reason="Verified", has_s
     return Progress({"metadata": metadata, "spec": spec, "status": status})
 
 
-def replica(revision=7, *, position=0, complete=True, lost=False, detached=False, **members):
-    return {
+def replica(revision=7, *, position=0, complete=True, lost=False, detached=False, unavailable_seconds=0, **members):
+    document = {
         "features": ["rescue", "encryption"],
         "writeMode": "Leader",
+        "ready": True,
+        "reason": "Serving",
+        "message": "serving",
         "writes": "Stopped",
         "map": {"complete": complete, "lastCopy": lost or detached, "detached": detached},
         "store": {"id": "s", "revision": revision, "keys": 3},
-        "log": {"position": position, "unavailableSeconds": 0},
+        "log": {"position": position, "lagSeconds": 0, "unavailableSeconds": unavailable_seconds},
         "restore": {"state": "None"},
-        "warnings": [],
-        **members,
     }
+    return parse_replica_status(document | members)
 
 
 def observe(*statuses, **silent):

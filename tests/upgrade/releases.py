@@ -1,5 +1,6 @@
 """The earlier releases, as the repository's history has them. To add a release, add its commit to `RELEASES`."""
 
+import json
 import shutil
 import subprocess
 import sys
@@ -55,6 +56,10 @@ class Release:
                 with suppress(OSError):  # another process was faster
                     Path(scratch, "files").rename(folder)
         return folder
+
+    def read_statuses(self):
+        """Return the recorded `/status` of a replica of the release, by write mode."""
+        return json.loads((REPOSITORY / "tests/upgrade/samples" / self.commit / "status.json").read_text())
 
     def replica_program(self):
         """Return the words that start the release's replica, with today's dependencies."""

@@ -124,7 +124,7 @@ def load_topic(kafka, topic, dump):
 
 
 def write_samples(release, kafka):
-    """Store a file and a topic of each write mode, with their descriptions."""
+    """Store a file and a topic of each write mode, with their descriptions and a `/status`."""
     folder = SAMPLES / release.commit
     folder.mkdir(parents=True)
     for mode in MODES:
@@ -137,6 +137,17 @@ def write_samples(release, kafka):
             topic_sample = {"store": store, **dump_topic(kafka, topic)}
         for kind, sample in (("file", file_sample), ("topic", topic_sample)):
             (folder / f"{kind}-{mode}.json").write_text(json.dumps(sample) + "\n")
+    statuses = {mode: record_status(release, mode) for mode in MODES}
+    (folder / "status.json").write_text(json.dumps(statuses, indent=1) + "\n")
+
+
+def record_status(release, mode):
+    """Return the `/status` of a replica with a memory log and one key."""
+    options = ("--zone", "a") if release.has_revisions and mode == "Leader" else ()
+    with serving("memory:", mode, release.replica_program(), options=options) as client:
+        assert client.put(b"a", b"1").status == 204
+        with ReplicaClient(client.host, ADMIN_PORT, ADMIN) as admin:
+            return admin.request("GET", "/status").json()
 
 
 def read_sample(release, kind, mode):

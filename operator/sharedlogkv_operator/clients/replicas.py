@@ -108,7 +108,7 @@ class HttpReplicaClient:
         except msgspec.ValidationError as error:
             problem = "its /status is invalid, perhaps its image has another version"
             raise ReplicaUnreachable(f"{problem}: {error}") from error
-        except (aiohttp.ClientError, OSError, TimeoutError, ValueError, RecursionError) as error:
+        except (aiohttp.ClientError, OSError, TimeoutError, ValueError, msgspec.DecodeError, RecursionError) as error:
             raise ReplicaUnreachable(f"its /status can't be read: {_describe(error)}") from error
 
     async def transfer_leadership(self, ip: str, login: ReplicaLogin, *, to: str) -> None:

@@ -100,7 +100,7 @@ def test_a_possible_loss_is_shown_and_needs_its_own_option(found, words):
         (build_progress(reason="TopicLost"), observe(replica()), NEW_FILE, "check kafka.bootstrapServers"),
         (build_progress(), observe(), NEW_FILE, "no running replica has data"),
         (build_progress(), observe(replica(restore={"state": "Running"})), NEW_FILE, "no running replica has data"),
-        (build_progress(), observe(replica(log={"position": 0, "unavailableSeconds": 9})), NEW_FILE, "an outage"),
+        (build_progress(), observe(replica(unavailable_seconds=9)), NEW_FILE, "an outage"),
         (build_progress(), observe(replica(lost=True)), SAVED, "not the file of this rescue"),
         (build_progress(RescueRequest("old", is_cancelling=True)), observe(replica()), NEW_FILE, "--cancel first"),
         (build_progress(REQUEST, has_switched=True), observe(), NEW_FILE, "saved as /rescue.slkv.gz"),
@@ -204,7 +204,7 @@ def test_the_file_must_be_a_new_regular_file(tmp_path):
 
 def test_a_write_in_doubt_delays_a_rescue_without_kafka_only_until_it_has_timed_out():
     cases = [("Stopping", 0), ("Stopping", 59), ("Stopping", 61), ("Accepted", 61)]
-    found = observe(*(replica(writes=state, log={"unavailableSeconds": seconds}) for state, seconds in cases))
+    found = observe(*(replica(writes=state, unavailable_seconds=seconds) for state, seconds in cases))
     assert found.list_pods_without(writes="Stopped") == ["a", "b", "d"]
 
 

@@ -61,7 +61,7 @@ def test_a_topic_that_needs_only_the_key_of_the_spec_stays(key, entries):
 
 
 def test_a_key_that_only_the_replicas_have_reported_is_retired():
-    seen = observe(replica(encryption=NEEDS_A))
+    seen = observe(replica(encryption={"neededKeys": NEEDS_A["neededKeys"]}))
     assert plan(build_store(NEEDS_A | {"neededKeys": []}, "b"), {"a": A, "b": B}, seen=seen).retired_keys == ("keys/a",)
 
 

@@ -4,6 +4,7 @@ from contextlib import asynccontextmanager
 from types import SimpleNamespace
 
 import pytest
+from msgspec import structs
 
 from sharedlogkv.cli.backup.age_keys import NO_KEYS
 from sharedlogkv.cli.errors import CommandFailed
@@ -27,8 +28,14 @@ class EmptyReplica:
     """A backup source with the revision of `status`, and no keys."""
 
     def __init__(self, name, status):
-        store = {"id": status["store"]["id"], "name": "orders"}
-        self.document = {**status["store"], "keys": 0, "replica": name, "store": store, "time": "2026-01-01T00:00:00Z"}
+        store = {"id": status.store.id, "name": "orders"}
+        self.document = {
+            "revision": status.store.revision,
+            "keys": 0,
+            "replica": name,
+            "store": store,
+            "time": "2026-01-01T00:00:00Z",
+        }
 
     async def ask(self, level, accounts=None):
         return Present(self.document, level, "log:1")
@@ -59,7 +66,7 @@ class Pods:
 
     async def fetch_statuses(self, names, credentials, *, after_post):
         if after_post == "/writes/stop":
-            self.statuses = {name: status | {"writes": "Stopped"} for name, status in self.statuses.items()}
+            self.statuses = {name: structs.replace(status, writes="Stopped") for name, status in self.statuses.items()}
         return dict(self.statuses), {}
 
     @asynccontextmanager
@@ -97,7 +104,7 @@ async def test_the_next_replica_is_saved_if_the_chosen_one_ends(save):
 async def test_a_new_pod_is_stopped_and_its_write_gets_into_the_file(save, tmp_path):
     pods = Pods(lambda pods: pods.statuses.update(b=replica(8, writes="Accepted")), a=replica(7))
     assert (await save(pods)).revision == 8
-    assert pods.statuses["b"]["writes"] == "Stopped"
+    assert pods.statuses["b"].writes == "Stopped"
     assert [path.name for path in tmp_path.iterdir()] == ["rescue.slkv.gz"]
 
 

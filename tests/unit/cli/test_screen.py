@@ -15,6 +15,7 @@ from sharedlogkv.cli.plugin.report import Report, build_report
 from sharedlogkv.cli.plugin.screen import build_document, format_screen
 from tests.support.markdown import list_anchors
 from tests.support.operator.objects import Manifest
+from tests.support.operator.statuses import parse_replica_status
 from tests.support.replica.cli import RUNBOOK, list_examples
 from tools.project import REPOSITORY
 
@@ -72,7 +73,7 @@ def build_status(role: str, *, leader: str | None = LEADER, term: int = 6) -> Ma
         "reason": "Serving",
         "message": "serving",
         "log": {"lagSeconds": 0.0, "unavailableSeconds": 0.0},
-        "leader": {"role": role, "name": leader, "term": term},
+        "leader": {"role": role, "name": leader, "term": term, "leaseHolds": role == "leader"},
         "load": {"memoryBytes": 61 << 20},
         "store": {"revision": 2, "keys": 1, "sizeBytes": 313, "maxBytes": 256 << 20},
         "start": build_start(seconds=1.43) if role == "leader" else build_start(source="peer", donor=LEADER),
@@ -97,7 +98,9 @@ def report_on(store: Manifest, **changes: Any) -> Report:
         "events": [build_event(f"{LEADER} leads, term 6")],
         "gaps": [],
     }
-    return build_report(store, **(healthy | changes))
+    parts = healthy | changes
+    statuses = {pod: parse_replica_status(document) for pod, document in parts.pop("statuses").items()}
+    return build_report(store, statuses=statuses, **parts)
 
 
 def show(report: Report, options: Sequence[str] = ()) -> str:
@@ -191,6 +194,14 @@ def test_the_replicas_overrule_an_outdated_resource() -> None:
     assert "Leader     none" in show(leaderless)
     assert list_runbook_sections(leaderless) == ["the-operator"]
     assert list_runbook_sections(report_on(build_store(), pods=[build_pod(LEADER)])) == ["the-operator"]
+
+
+def test_a_leader_whose_lease_has_lapsed_is_not_named() -> None:
+    lapsed = build_status("leader")
+    lapsed["leader"]["leaseHolds"] = False
+    assert "Leader     none" in show(
+        report_on(build_store(), statuses={LEADER: lapsed, FOLLOWER: build_status("follower")})
+    )
 
 
 def report_on_follower(status: Manifest, **conditions: tuple[str, str, str]) -> Report:

@@ -5,11 +5,13 @@ from collections.abc import Sequence
 from typing import Final
 
 import aiohttp
+import msgspec
 
 from sharedlogkv.api.names import ADMIN_PORT
+from sharedlogkv.api.status import ReplicaStatus
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.discovery import Credentials, StoreResource
-from sharedlogkv.cli.plugin.kubectl import LOOPBACK, Manifest
+from sharedlogkv.cli.plugin.kubectl import LOOPBACK
 from sharedlogkv.inputs.files import UnusableFile, create_client_context, read_file
 from sharedlogkv.inputs.typed import parse_path
 
@@ -19,12 +21,12 @@ CONCURRENT_FORWARDS: Final = 8
 
 async def fetch_statuses(
     store: StoreResource, pods: Sequence[str], credentials: Credentials, *, after_post: str | None = None
-) -> tuple[dict[str, Manifest], dict[str, CommandFailed]]:
+) -> tuple[dict[str, ReplicaStatus], dict[str, CommandFailed]]:
     """Return the `/status` of each pod that answers, and the errors of the other pods.
 
     Each pod first gets a POST to the path `after_post`. Raises `CommandFailed` if all pods deny the access.
     """
-    statuses: dict[str, Manifest] = {}
+    statuses: dict[str, ReplicaStatus] = {}
     errors: dict[str, CommandFailed] = {}
     forward_slots = asyncio.Semaphore(CONCURRENT_FORWARDS)
 
@@ -41,7 +43,9 @@ async def fetch_statuses(
     return statuses, errors
 
 
-async def _fetch_status(store: StoreResource, pod: str, credentials: Credentials, after_post: str | None) -> Manifest:
+async def _fetch_status(
+    store: StoreResource, pod: str, credentials: Credentials, after_post: str | None
+) -> ReplicaStatus:
     headers = {"Authorization": f"Bearer {credentials.read_token()}"} if credentials.read_token else {}
     timeout = aiohttp.ClientTimeout(total=store.kubectl.timeout_seconds)
     try:
@@ -56,12 +60,11 @@ async def _fetch_status(store: StoreResource, pod: str, credentials: Credentials
                 async with session.post(after_post, ssl=tls, server_hostname=store.server_name) as response:
                     await response.read()
             async with session.get("/status", ssl=tls, server_hostname=store.server_name) as response:
-                document: Manifest = await response.json()
+                return msgspec.json.decode(await response.read(), type=ReplicaStatus)
     except UnusableFile as error:
         raise CommandFailed(str(error)) from error
-    except (aiohttp.ClientError, OSError, ValueError) as error:
+    except (aiohttp.ClientError, OSError, ValueError, msgspec.DecodeError) as error:
         raise CommandFailed(f"no answer from port {ADMIN_PORT}: {str(error) or 'timeout'}") from error
-    return document
 
 
 async def _check(response: aiohttp.ClientResponse) -> None:

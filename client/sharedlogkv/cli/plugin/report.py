@@ -4,11 +4,21 @@
 """
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
+import msgspec
+
 from sharedlogkv.api.names import CONTAINER
+from sharedlogkv.api.status import (
+    Leader,
+    QuotaStatus,
+    ReplicaStatus,
+    ReportedProblem,
+    StartStatus,
+    StoreStatus,
+    find_leader,
+)
 from sharedlogkv.cli.plugin.kubectl import Manifest
 
 EVENTS_SHOWN: Final = 5
@@ -17,8 +27,11 @@ SERVING: Final = "Serving"
 _WRITE_MODES: Final = {mode.lower(): mode for mode in ("Leader", "Leaderless", "ReadOnly")}
 
 
-@dataclass(frozen=True, slots=True)
-class Condition:
+class _Part(msgspec.Struct, frozen=True, rename="camel"):
+    """An object of the output."""
+
+
+class Condition(_Part, frozen=True):
     """A condition of the resource. `since` is the time of its last change."""
 
     type: str
@@ -28,8 +41,7 @@ class Condition:
     since: datetime
 
 
-@dataclass(frozen=True, slots=True)
-class ResourceEvent:
+class ResourceEvent(_Part, frozen=True):
     """An event of the resource. `time` is its last occurrence."""
 
     time: datetime
@@ -39,16 +51,7 @@ class ResourceEvent:
     count: int
 
 
-@dataclass(frozen=True, slots=True)
-class Leader:
-    """The pod that leads, and its term."""
-
-    name: str
-    term: int
-
-
-@dataclass(frozen=True, slots=True)
-class Topic:
+class Topic(_Part, frozen=True):
     """The store's topic. `id` and `origin` are None until the operator has bound the store to it."""
 
     name: str
@@ -57,8 +60,7 @@ class Topic:
     origin: str | None
 
 
-@dataclass(frozen=True, slots=True)
-class Encryption:
+class Encryption(_Part, frozen=True):
     """`status.encryption`. Each of `needed_keys` has a `name` and an `id`."""
 
     secret_name: str
@@ -66,8 +68,7 @@ class Encryption:
     needed_keys: Sequence[Mapping[str, str]]
 
 
-@dataclass(frozen=True, slots=True)
-class StoreSize:
+class StoreSize(_Part, frozen=True):
     """The size of the store, according to the replica with the highest revision."""
 
     revision: int
@@ -76,8 +77,7 @@ class StoreSize:
     max_bytes: int
 
 
-@dataclass(frozen=True, slots=True)
-class Quota:
+class Quota(_Part, frozen=True):
     """The use of a quota. `range_end` is None unless the quota is for a range that is no prefix."""
 
     prefix: str
@@ -91,8 +91,7 @@ class Quota:
         return self.used_bytes / self.max_bytes
 
 
-@dataclass(frozen=True, slots=True)
-class Backup:
+class Backup(_Part, frozen=True):
     """The last good backup. `time` is the end of its Job. The other fields are None if the result was lost."""
 
     time: datetime
@@ -102,35 +101,7 @@ class Backup:
     warnings: Sequence[str] = ()
 
 
-@dataclass(frozen=True, slots=True)
-class Start:
-    """The latest start of a replica, as in its `/status`.
-
-    Attributes:
-        source: `peer` or `log`.
-        phase: `done`, or the present step.
-        progress: the finished share of the phase, from 0 to 1.
-        fallback_reason: the reason why the replica has given up a start from a peer.
-    """
-
-    source: str
-    donor: str | None
-    phase: str
-    progress: float | None
-    seconds: float
-    fallback_reason: str | None
-
-
-@dataclass(frozen=True, slots=True)
-class ReportedProblem:
-    """A warning of a replica, or a cause for which it refuses requests."""
-
-    reason: str
-    message: str
-
-
-@dataclass(frozen=True, slots=True)
-class GrownMemory:
+class GrownMemory(_Part, frozen=True):
     """The memory that the operator has given to each replica, such as `1Gi`, and `spec.autoscaling.maxMemory`."""
 
     request: str | None
@@ -138,8 +109,7 @@ class GrownMemory:
     maximum: str | None
 
 
-@dataclass(frozen=True, slots=True)
-class Replica:
+class Replica(_Part, frozen=True):
     """A pod of the store. `role` and the fields after it are None if the replica has not answered.
 
     Attributes:
@@ -158,17 +128,16 @@ class Replica:
     created: datetime
     node: str | None
     memory_limit: str | None
-    role: str | None
-    revision: int | None
-    lag_seconds: float | None
-    memory_bytes: int | None
-    start: Start | None = None
+    role: str | None = None
+    revision: int | None = None
+    lag_seconds: float | None = None
+    memory_bytes: int | None = None
+    start: StartStatus | None = None
     digest: str | None = None
     warnings: Sequence[ReportedProblem] = ()
 
 
-@dataclass(frozen=True, slots=True)
-class Report:
+class Report(_Part, frozen=True):
     """The state of a store.
 
     Attributes:
@@ -212,7 +181,7 @@ def build_report(
     resource: Manifest,
     *,
     pods: Sequence[Manifest] | None,
-    statuses: Mapping[str, Manifest],
+    statuses: Mapping[str, ReplicaStatus],
     events: Sequence[Manifest] | None,
     gaps: Sequence[str],
 ) -> Report:
@@ -220,9 +189,10 @@ def build_report(
     metadata, spec, status = resource["metadata"], resource["spec"], resource.get("status", {})
     bound = status.get("topic", {})
     topic_name = spec.get("topic", {}).get("name", f"{metadata['namespace']}.{metadata['name']}")
-    replicas = [_parse_replica(pod, statuses.get(pod["metadata"]["name"], {})) for pod in pods or ()]
-    newest = _find_newest(statuses)
-    quotas = _parse_quotas(newest)
+    replicas = [_parse_replica(pod, statuses.get(pod["metadata"]["name"])) for pod in pods or ()]
+    ready = [each for each in statuses.values() if each.ready]
+    newest = max(ready, key=lambda each: each.store.revision or 0, default=None)
+    quotas = [] if newest is None else _sort_quotas(newest.quotas or ())
     return Report(
         name=metadata["name"],
         namespace=metadata["namespace"],
@@ -236,7 +206,7 @@ def build_report(
         replica_summary=status.get("replicaSummary"),
         leader=_find_leader(status, statuses),
         topic=Topic(topic_name, spec["kafka"]["bootstrapServers"], bound.get("id"), bound.get("origin")),
-        data=_parse_data(newest),
+        data=None if newest is None else _measure(newest.store),
         conditions=[_parse_condition(condition) for condition in status.get("conditions", ())],
         plan=status.get("plan", []),
         replicas=None if pods is None else sorted(replicas, key=lambda replica: replica.name),
@@ -244,7 +214,7 @@ def build_report(
         gaps=gaps,
         last_backup=_parse_last_backup(status),
         quotas=quotas,
-        quota_count=newest.get("quotaCount", len(quotas)),
+        quota_count=(newest and newest.quota_count) or len(quotas),
         memory=_parse_memory(spec, status),
         encryption=_parse_encryption(status),
     )
@@ -278,30 +248,21 @@ def is_reconciled(resource: Manifest) -> bool:
     return bool(find_condition(resource, "Ready").get("observedGeneration") == resource["metadata"]["generation"])
 
 
-def _find_leader(status: Manifest, statuses: Mapping[str, Manifest]) -> Leader | None:
+def _find_leader(status: Manifest, statuses: Mapping[str, ReplicaStatus]) -> Leader | None:
     """Return the leader according to the replicas. The resource is the second choice, because it may be outdated."""
-    views = [view for each in statuses.values() if (view := each["leader"])["name"]]
-    leader = max(views, key=lambda view: view["term"], default=None) if statuses else status.get("leader")
-    return None if leader is None else Leader(leader["name"], leader["term"])
+    return find_leader(statuses) if statuses else msgspec.convert(status.get("leader"), Leader | None)
 
 
-def _find_newest(statuses: Mapping[str, Manifest]) -> Manifest:
-    """Return the `/status` of the ready replica with the highest revision; empty if none is ready."""
-    ready = [status for status in statuses.values() if status["ready"]]
-    return max(ready, key=lambda status: status["store"]["revision"], default={})
-
-
-def _parse_quotas(status: Manifest) -> list[Quota]:
+def _sort_quotas(reported: Sequence[QuotaStatus]) -> list[Quota]:
     quotas = [
-        Quota(each["prefix"], each["usedBytes"], each["maxBytes"], each.get("rangeEnd"))
-        for each in status.get("quotas", ())
+        Quota(each.prefix, each.used_bytes, each.max_bytes, None if each.range_end is msgspec.UNSET else each.range_end)
+        for each in reported
     ]
     return sorted(quotas, key=lambda quota: (-quota.used_ratio, quota.prefix))
 
 
-def _parse_data(status: Manifest) -> StoreSize | None:
-    store = status.get("store")
-    return None if store is None else StoreSize(store["revision"], store["keys"], store["sizeBytes"], store["maxBytes"])
+def _measure(store: StoreStatus) -> StoreSize:
+    return StoreSize(store.revision or 0, store.keys, store.size_bytes, store.max_bytes)
 
 
 def _parse_memory(spec: Manifest, status: Manifest) -> GrownMemory | None:
@@ -351,11 +312,11 @@ def _parse_event_time(event: Manifest) -> datetime:
     return datetime.fromisoformat(event.get("lastTimestamp") or event["metadata"]["creationTimestamp"])
 
 
-def _parse_replica(pod: Manifest, status: Manifest) -> Replica:
+def _parse_replica(pod: Manifest, status: ReplicaStatus | None) -> Replica:
     container = _find_container(pod.get("status", {}).get("containerStatuses", ()))
     resources = _find_container(pod["spec"]["containers"]).get("resources", {})
     state, message = _describe_state(pod, container, status)
-    return Replica(
+    replica = Replica(
         name=pod["metadata"]["name"],
         ready=is_ready(pod),
         state=state,
@@ -364,34 +325,28 @@ def _parse_replica(pod: Manifest, status: Manifest) -> Replica:
         created=datetime.fromisoformat(pod["metadata"]["creationTimestamp"]),
         node=pod["spec"].get("nodeName"),
         memory_limit=resources.get("limits", {}).get("memory"),
-        role=status.get("leader", {}).get("role"),
-        revision=status.get("store", {}).get("revision"),
-        lag_seconds=status.get("log", {}).get("lagSeconds"),
-        memory_bytes=status.get("load", {}).get("memoryBytes"),
-        start=_parse_start(status),
-        digest=status.get("digest", {}).get("state"),
-        warnings=[
-            ReportedProblem(each["reason"], each["message"])
-            for each in (*status.get("warnings", ()), *status.get("refusals", ()))
-        ],
+    )
+    if status is None:
+        return replica
+    return msgspec.structs.replace(
+        replica,
+        role=status.leader.role,
+        revision=status.store.revision,
+        lag_seconds=status.log.lag_seconds,
+        memory_bytes=None if status.load is None else status.load.memory_bytes,
+        start=status.start,
+        digest=status.digest.state,
+        warnings=status.warnings + status.refusals,
     )
 
 
-def _parse_start(status: Manifest) -> Start | None:
-    if (start := status.get("start")) is None:
-        return None
-    return Start(
-        start["source"], start["donor"], start["phase"], start["progress"], start["seconds"], start["fallbackReason"]
-    )
-
-
-def _describe_state(pod: Manifest, container: Manifest, status: Manifest) -> tuple[str, str]:
+def _describe_state(pod: Manifest, container: Manifest, status: ReplicaStatus | None) -> tuple[str, str]:
     """Return the state of a replica, and its details."""
     if "deletionTimestamp" in pod["metadata"]:
         return "Terminating", ""
-    if status:
-        is_healthy = status["reason"] == SERVING and not status["log"]["unavailableSeconds"]
-        return status["reason"], "" if is_healthy else status["message"]
+    if status is not None:
+        is_healthy = status.reason == SERVING and not status.log.unavailable_seconds
+        return status.reason, "" if is_healthy else status.message
     state = container.get("state", {})
     if stopped := state.get("waiting") or state.get("terminated"):
         reason, last_end = stopped.get("reason", "Waiting"), container.get("lastState", {}).get("terminated", {})

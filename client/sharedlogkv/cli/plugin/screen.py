@@ -1,15 +1,17 @@
 """Formats the output of `kubectl slkv status`."""
 
 import dataclasses
-import re
 import textwrap
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Any, Final
 
+import msgspec
+
 from sharedlogkv.api.reasons import Reason
+from sharedlogkv.api.status import StartStatus
 from sharedlogkv.cli.plugin.advice import Step
-from sharedlogkv.cli.plugin.report import Backup, Condition, Quota, Replica, Report, ResourceEvent, Start
+from sharedlogkv.cli.plugin.report import Backup, Condition, Quota, Replica, Report, ResourceEvent
 from sharedlogkv.cli.terminal.text import (
     MISSING,
     escape_text,
@@ -52,17 +54,7 @@ def format_screen(report: Report, steps: Sequence[Step], *, now: datetime, colum
 
 def build_document(report: Report, steps: Sequence[Step]) -> dict[str, Any]:
     """Return the content of the screen as a JSON object."""
-
-    def convert(fields: Sequence[tuple[str, object]]) -> dict[str, Any]:
-        return {
-            re.sub(r"_(.)", lambda match: match[1].upper(), name): (
-                value.strftime("%Y-%m-%dT%H:%M:%SZ") if isinstance(value, datetime) else value
-            )
-            for name, value in fields
-        }
-
-    next_steps = [dataclasses.asdict(step) for step in steps]
-    return {**dataclasses.asdict(report, dict_factory=convert), "nextSteps": next_steps}
+    return {**msgspec.to_builtins(report), "nextSteps": [dataclasses.asdict(step) for step in steps]}
 
 
 def _list_facts(report: Report, now: datetime) -> Iterator[tuple[str, str | None]]:
@@ -186,12 +178,12 @@ def _format_starts(replicas: Sequence[Replica], columns: int) -> list[str]:
     return [*format_table([("POD", "FROM", "PHASE", "TIME", "DIGEST"), *rows]), *_format_notes(reasons, columns)]
 
 
-def _name_source(start: Start) -> str:
-    return start.donor if start.source == "peer" and start.donor else start.source
+def _name_source(start: StartStatus) -> str:
+    return start.donor if start.is_from_peer and start.donor else start.source
 
 
-def _format_phase(start: Start) -> str:
-    if start.phase == "done" or start.progress is None:
+def _format_phase(start: StartStatus) -> str:
+    if start.is_done or start.progress is None:
         return start.phase
     return f"{start.phase} {int(100 * start.progress)}%"
 

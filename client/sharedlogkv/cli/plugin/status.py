@@ -7,10 +7,10 @@ from collections.abc import Awaitable, Sequence
 from datetime import UTC, datetime
 from typing import Final, TypeVar
 
+from sharedlogkv.api.status import ReplicaStatus
 from sharedlogkv.cli.errors import CommandFailed
 from sharedlogkv.cli.plugin.admin_port import fetch_statuses
 from sharedlogkv.cli.plugin.discovery import StoreResource, find_store, warn_of_unused_credentials
-from sharedlogkv.cli.plugin.kubectl import Manifest
 from sharedlogkv.cli.plugin.next_steps import choose_next_steps
 from sharedlogkv.cli.plugin.report import build_report, is_running
 from sharedlogkv.cli.plugin.screen import build_document, format_screen
@@ -50,7 +50,7 @@ async def show_store(arguments: Arguments) -> None:
 
 async def _fetch_statuses(
     store: StoreResource, pods: Sequence[str], arguments: Arguments, gaps: list[str]
-) -> dict[str, Manifest]:
+) -> dict[str, ReplicaStatus]:
     """Return the `/status` of each pod that answers, and add the errors of the other pods to `gaps`."""
     async with store.load_credentials(arguments) as credentials:
         statuses, errors = await fetch_statuses(store, pods, credentials)

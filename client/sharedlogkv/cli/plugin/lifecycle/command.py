@@ -97,7 +97,7 @@ async def _require_rebuildable_replicas(store: StoreResource, state: StoreState,
         pod, failure = next(iter(errors.items()))
         raise state.build_refusal(f"{rule}: {pod}: {failure}", failure.status)
     for pod, status in statuses.items():
-        if status.get("map", {}).get("lastCopy") or status["log"]["unavailableSeconds"]:
+        if status.is_last_copy or status.log.unavailable_seconds:
             raise state.build_refusal(f"must keep {pod}, which may have the last copy; see `kubectl slkv status`")
 
 

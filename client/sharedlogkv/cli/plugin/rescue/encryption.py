@@ -64,12 +64,12 @@ def plan_encryption(progress: Progress, seen: Observation, secrets: Secrets) -> 
     statuses = {} if progress.has_switched else seen.statuses  # after the switch, old pods may still answer
     if progress.wanted_key:
         _require_usable_key(progress, secrets)
-        if old := [pod for pod, status in statuses.items() if Feature.ENCRYPTION not in status.get("features", ())]:
+        if old := [pod for pod, status in statuses.items() if Feature.ENCRYPTION not in status.features]:
             problem = f"{min(old)} is of an earlier release, which can't encrypt"
             advice = "upgrade the store first, or remove spec.encryption"
             raise CommandFailed(f"{problem}; {advice}", ExitStatus.CONDITION_FAILED)
-    reports = [progress.encryption, *(status.get("encryption") or {} for status in statuses.values())]
-    needed = {key["id"]: key["name"] for report in reports for key in report.get("neededKeys", ())}
+    needed = {key["id"]: key["name"] for key in progress.encryption.get("neededKeys", ())}
+    needed |= {key.id: key.name for each in statuses.values() if each.encryption for key in each.encryption.needed_keys}
     ids = _derive_ids(secrets)
     former = needed.keys() - {ids.get(progress.wanted_key)}
     return EncryptionChange(

@@ -4,9 +4,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, Self
 
+from sharedlogkv.api.status import ReplicaStatus
 from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
-from sharedlogkv.cli.plugin.kubectl import Manifest
 
 LONGEST_WRITE_SECONDS: Final = 60.0
 """Upper limit of a replica's `--write-timeout-seconds`."""
@@ -37,21 +37,21 @@ class ReplicaCopy:
     follows_log: bool
 
     @classmethod
-    def parse(cls, pod: str, status: Manifest) -> Self | None:
-        """Parse `/status`. Return None if the replica has no map, or only a part of a backup."""
-        state, store, log = status.get("map"), status["store"], status["log"]
-        if not state or (status["restore"] or {}).get("state") in ("Awaited", "Running"):
+    def parse(cls, pod: str, status: ReplicaStatus) -> Self | None:
+        """Return the copy in a status; None if the replica has no map, or only a part of a backup."""
+        state, store, log = status.map, status.store, status.log
+        if state is None or (status.restore is not None and status.restore.is_pending):
             return None
-        follows_log = not (state["detached"] or log["unavailableSeconds"])
-        content = store["id"], store["revision"], log["position"], store["keys"]
-        return cls(pod, *content, state["complete"], state["lastCopy"], follows_log)
+        follows_log = not (state.detached or log.unavailable_seconds)
+        content = store.id or "", store.revision or 0, log.position, store.keys
+        return cls(pod, *content, state.complete, state.last_copy, follows_log)
 
 
 @dataclass(frozen=True, slots=True)
 class Observation:
     """The `/status` of each running pod that has answered, and the errors of the `silent` ones."""
 
-    statuses: Mapping[str, Manifest]
+    statuses: Mapping[str, ReplicaStatus]
     silent: Mapping[str, str]
 
     @property
@@ -91,7 +91,7 @@ class Observation:
         for copy in self.copies:
             status = self.statuses[copy.pod]
             # Without a leader, the revision is an offset, which also grows with linearizable reads.
-            is_ahead = status["writeMode"] == "Leader" and copy.revision > saved.revision
+            is_ahead = status.write_mode == "Leader" and copy.revision > saved.revision
             if _read_writes(status) != "Stopped" or (is_ahead and copy.is_complete >= saved.is_complete):
                 raise CommandFailed(f"{copy.pod} may have writes that came after the file", ExitStatus.UNAVAILABLE)
 
@@ -99,14 +99,13 @@ class Observation:
         return [f"{pod} does not answer ({error})" for pod, error in sorted(self.silent.items())]
 
 
-def _read_writes(status: Manifest) -> str:
+def _read_writes(status: ReplicaStatus) -> str | None:
     """Return the state of a replica's writes.
 
     Without its log, a batch stays in doubt forever. But its writes time out, and then can't be acknowledged any more.
     """
-    state = str(status.get("writes"))
-    has_timed_out = state == "Stopping" and (status["log"]["unavailableSeconds"] or 0) > LONGEST_WRITE_SECONDS
-    return "Stopped" if has_timed_out else state
+    has_timed_out = status.writes == "Stopping" and status.log.unavailable_seconds > LONGEST_WRITE_SECONDS
+    return "Stopped" if has_timed_out else status.writes
 
 
 def _is_better(saved: Header, replica: ReplicaCopy) -> bool:

@@ -79,7 +79,7 @@ def needs_rescue(progress: Progress, seen: Observation, changes: Manifest, encry
     spec = progress.bound_spec
     if spec.get("writeMode", "").lower() == "readonly":
         raise _refuse(f"another program fills the topic of a ReadOnly store, so it must refill it; {_BACKUP_ADVICE}")
-    if old := [pod for pod, status in seen.statuses.items() if Feature.RESCUE not in status.get("features", ())]:
+    if old := [pod for pod, status in seen.statuses.items() if Feature.RESCUE not in status.features]:
         raise _refuse(f"{min(old)} is of an earlier release, which can't stop its writes; {_BACKUP_ADVICE}")
     is_healthy = any(each.follows_log for each in seen.copies) and not _has_loss(progress, seen)
     wants_move = apply_patch(spec, changes) != spec or encryption.needs_new_topic

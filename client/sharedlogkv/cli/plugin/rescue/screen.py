@@ -4,6 +4,7 @@ import itertools
 import json
 from collections.abc import Sequence
 
+from sharedlogkv.api.status import ReplicaStatus
 from sharedlogkv.cli.plugin.kubectl import Manifest
 from sharedlogkv.cli.plugin.rescue.observation import Observation, ReplicaCopy
 from sharedlogkv.cli.plugin.rescue.plan import RescuePlan
@@ -75,8 +76,8 @@ def _describe_encryption(plan: RescuePlan) -> list[str]:
     return lines
 
 
-def _format_row(copy: ReplicaCopy, status: Manifest) -> tuple[object, ...]:
-    warnings = ", ".join(each["reason"] for each in status["warnings"])
+def _format_row(copy: ReplicaCopy, status: ReplicaStatus) -> tuple[object, ...]:
+    warnings = ", ".join(each.reason for each in status.warnings)
     return copy.pod, copy.revision, f"{copy.keys:,}", "complete" if copy.is_complete else "incomplete", warnings or None
 
 
@@ -103,7 +104,7 @@ def _list_effects(plan: RescuePlan, seen: Observation) -> list[str]:
         effects.append("A restored store needs writeMode Leader, and can't become Leaderless again.")
     if isinstance(plan.source, ReplicaCopy) and not plan.source.follows_log:
         effects.append("The log can't be read, so a write that no running replica has applied is lost.")
-    if any(status.get("foreignRecords") for status in seen.statuses.values()):
+    if any(status.foreign_records for status in seen.statuses.values()):
         effects.append("Another program has written to the topic. Stop it first, because the rescue can't.")
     if plan.file.secret:  # an interrupted command may never print its last lines
         effects += ["Afterwards:", *(f"- {step}" for step in list_remaining_steps(plan))]
