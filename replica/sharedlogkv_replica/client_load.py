@@ -1,15 +1,15 @@
 """Collects the figures about clients in the `load` object of `/status`, from the ports and the service."""
 
+from sharedlogkv.api.status import LoadStatus
 from sharedlogkv_replica.ports.counters import PortCounters
 from sharedlogkv_replica.ports.mover import ClientMover
-from sharedlogkv_replica.replication.resources.load import ClientLoad
 from sharedlogkv_replica.service.service import Service
 
 
-def measure_client_load(service: Service, ports: PortCounters, mover: ClientMover) -> ClientLoad:
-    """Return the present figures."""
+def measure_client_load(service: Service, ports: PortCounters, mover: ClientMover) -> LoadStatus:
+    """Return the present figures. `LoadMeter.status` adds the other fields."""
     watch_memory, shares = service.watches.memory, mover.measure_shares()
-    return ClientLoad(
+    return LoadStatus(
         served_requests=service.counters.count_served(ports.count_responses()),
         served_writes=sum(service.counters.write_seconds.counts),
         shed_requests=service.counters.shed_reads,

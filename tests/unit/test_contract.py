@@ -32,7 +32,6 @@ from sharedlogkv_replica.http_api.admin import AdminHandler
 from sharedlogkv_replica.http_server.messages import Request, Response
 from sharedlogkv_replica.log.kafka.security import PLAINTEXT, KafkaSecurity, TokenEndpoint
 from sharedlogkv_replica.log.memory import MemoryLog
-from sharedlogkv_replica.replication.status import build_status
 from tests.support.certificates import create_authority
 from tests.support.log.memory import MemoryBroker
 from tests.support.operator.crd import CRD
@@ -40,6 +39,7 @@ from tests.support.operator.objects import build_resource, build_resource_body
 from tests.support.operator.statuses import parse_replica_status
 from tests.support.replica.access import open_guard
 from tests.support.replica.app import build_replica
+from tests.support.replica.status import describe_replica
 from tools.generate.reference.resource import list_words
 
 ROOT = Path(__file__).parents[2]
@@ -236,7 +236,7 @@ def test_the_operator_understands_the_status_that_the_replica_gives() -> None:
     replica = build_replica(log, name="r", value_limit_bytes=1024)
     replica.store.apply([(Offset(0), b"key", b"x" * 597, None)])
     replica.store.max_bytes = 1000
-    status = parse_replica_status(build_status(replica))
+    status = parse_replica_status(describe_replica(replica))
     sample = read_sample(status)
     assert sample is not None
     assert (sample.position, sample.served_requests) == (0, 0)
@@ -244,7 +244,7 @@ def test_the_operator_understands_the_status_that_the_replica_gives() -> None:
     assert status.store.size_ratio == 0.9
     assert status.start is not None
     assert (status.start.source, status.start.phase, status.matches_digest) == ("log", "replaying", False)
-    document: dict[str, Any] = build_status(replica)
+    document: dict[str, Any] = describe_replica(replica)
     document["log"]["unavailableSeconds"] += 12
     assert parse_replica_status(document).log.unavailable_seconds == 12
     assert (status.ready, status.reason, status.log.lag_seconds) == (False, Reason.STARTING.value, 0.0)
@@ -254,12 +254,12 @@ def test_the_operator_understands_the_status_that_the_replica_gives() -> None:
 def test_the_operator_understands_the_owner_that_the_replica_reports(record: Ownership | None) -> None:
     log = MemoryLog(MemoryBroker())
     replica = build_replica(log, name="r", value_limit_bytes=1024)
-    assert parse_replica_status(build_status(replica)).ownership is None, "the log was not read yet"
+    assert parse_replica_status(describe_replica(replica)).ownership is None, "the log was not read yet"
     replica.state.has_map = True
     if record is not None:
         replica.ownership.apply(record)
     expected = (None, None, None) if record is None else ("c/demo/store", "topic-1", "s1")
-    assert parse_replica_status(build_status(replica)).ownership == OwnershipStatus(*expected)
+    assert parse_replica_status(describe_replica(replica)).ownership == OwnershipStatus(*expected)
 
 
 @pytest.mark.parametrize(
@@ -277,7 +277,7 @@ def test_the_operator_understands_the_restore_that_the_replica_reports(phase, st
     replica.state.has_map = True
     if phase is not None:
         replica.state.apply(Batch(records_from(0, [encode_control_record(Restore(RestorePhase(phase)))]), 1, 0))
-    assert parse_replica_status(build_status(replica)).restore.state == state
+    assert parse_replica_status(describe_replica(replica)).restore.state == state
 
 
 @pytest.mark.parametrize("path", ["/livez", "/readyz", "/status"])

@@ -1,7 +1,76 @@
-"""The `/status` document. The replica builds it, and the operator and the kubectl plugin decode it (ADR 56).
+"""The `/status` document. The replica builds it, and the operator and the kubectl plugin decode it (ADR 58).
 
 A reader may be older or newer than the replica. So a new field needs a default, which stands for a replica that lacks
 it. Unknown fields are ignored, and words such as reasons are strings. A field that is `UNSET` is left out of the JSON.
+
+Fields:
+    name, version, writeMode: The replica's name, release and write mode.
+    apis, features: The APIs and the optional settings that this release has.
+    ready, reason, message: The readiness, with its reason for programs and for people.
+    log.id, log.partition: The id of the topic, and the partition that the store uses.
+    log.position, log.end: The next offset to apply, and the log's end when it was last seen.
+    log.lagRecords, log.lagSeconds: The distance between the two, and the age of the oldest record not yet applied.
+    log.unavailableSeconds: Duration of an outage of the log. A serving replica stays ready: reads continue, the lag
+        grows, and writes get 503.
+    start: `source` (`peer` or `log`), `donor`, `phase` (`searching`, `receiving`, `verifying`, `replaying`, `done`),
+        `progress` from 0 to 1, `seconds`, and the `fallbackReason` for a replay.
+    replay: Progress of the replay: `records`, `target`, `seconds`, `recordsPerSecond` and `remainingSeconds`.
+    leader.role: This replica's role: `leader`, `follower`, `candidate`, or `none` if the write mode has no leader.
+    leader.name, leader.address, leader.term: The leader that this replica knows. The term is the offset of its claim,
+        and null without a leader.
+    leader.leaseHolds: True on a leader if the log has acknowledged one of its batches within `--lease-seconds`.
+    leader.refusal: The reason why the log refused this replica's claim, such as a missing ACL.
+    leader.claimFailure: The cause of this replica's last failed claim.
+    leader.zone, leader.brokerZone: This replica's zone, and the rack of the broker that leads the partition. These
+        and the next two fields are missing in a replica without a zone.
+    leader.placement: On the leader, `InZone` if the zones match, or `Chosen` after a person's transfer. Otherwise the
+        reason why it has not moved: `NoZone` (the broker has no rack), `NoReplicaInZone`, `PartitionSettling`,
+        `ReplicasSettling`, or `BackingOff` after an earlier move.
+    leader.handoverCause: The reason why the previous leader resigned: `zone`, `chosen`, `unreachable`, or `ineligible`,
+        as when it stops. It is null after a failover.
+    ownership: `owner`, `topicId` and `storeId` in the log, or null for each if the log names no owner. The field is
+        null until the whole log is read.
+    restore: `state` is `None`, `Awaited`, `Running` or `Finished`. In the middle two, the store refuses its clients.
+        `backupRevision` is 0 until a restore begins. The field is null until the whole log is read.
+    digest.state: `matches` or `differs` from the leader's digest of the map, or `unchecked`. It also `differs` if a
+        recount in the background finds damage.
+    map: `lastCopy` is true if the map may have data that a new replica could not read from the log. `complete` is
+        false if it lacks data or is wrong. `detached` is true if it no longer follows the log. The field is null
+        without a map.
+    encryption: The `key` for new records, the `loadedKeys`, and the `neededKeys` of the topic, each with `name` and
+        `id`. The field is missing in a plain store.
+    writes: `Accepted`; or after `POST /writes/stop`, `Stopping` while a write is in flight, and then `Stopped`.
+    foreignRecords: Number of records that no leader wrote (docs/topic-format.md#foreign-records).
+    warnings: Problems that need action, each with `reason` and `message` (docs/operations.md#runbook).
+    refusals: The causes for which this replica keeps refusing requests although it is ready, in the same form.
+    memoryShort: True if the measured memory makes the replica refuse writes or connections.
+    load.uptimeSeconds: Age of the process, with which the counters of `load` begin. The autoscaler reads them.
+    load.cpuLimit, load.memoryBytes: CPU limit of the control group, at most 1; and resident memory.
+    load.serveCpuSeconds, load.writeCpuSeconds: CPU time for reads and watches; and for writes and leading.
+    load.applyCpuSeconds, load.backgroundCpuSeconds: CPU time to follow the log; and for starts, snapshots and checks.
+    load.cpuWaitSeconds: Time in which the replica had work, but its node or its limit gave it no CPU.
+    load.appliedRecords, load.appliedBytes: Applied records, including the replay, and their estimated size.
+    load.fetchWaitSeconds: Time without a record to apply. If the replica lags, a low value means too little CPU, and a
+        high value means a slow log.
+    load.servedRequests, load.shedRequests: Answered requests of both APIs, and reads refused because of the lag.
+    load.servedWrites: The writes among the answered requests.
+    load.connections, load.refusedConnections, load.movedConnections: Open connections; those refused for lack of room;
+        and those ended so that their clients move.
+    load.occupancy: The used share of the room for connections or for watches, whichever is larger.
+    load.userOccupancy: The largest share of its `limits.connections` that a user has open.
+    load.heaviestShare: The estimated share of the recent work that the busiest connection has caused.
+    load.pinnedShare: The estimated share of the recent work that can't move to another replica.
+    load.unresumableStreams: Connections with a watch or another long call that the client is not known to resume.
+    store.id, store.name: The store as its backups name it.
+    store.revision, store.oldestRevision: The last change, and the oldest revision from which a watch can begin here.
+    store.skippedTo: The revision to which the store has skipped after a loss.
+    store.keys, store.dataBytes: Number of keys, and the size of the keys and values.
+    store.sizeBytes, store.maxBytes: Size of the store as its limit counts it, and the limit.
+    store.itemLimitBytes: The largest key with its value that a restore can load.
+    store.historyBytes: Approximate memory of the history.
+    store.watches, store.leases: Number of open watches and long polls, and of leases.
+    quotas, quotaCount: `prefix`, `usedBytes` and `maxBytes` of the 100 fullest quotas; and the number of all. Both are
+        missing in a store without quotas.
 """
 
 from collections.abc import Mapping

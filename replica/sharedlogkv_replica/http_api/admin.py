@@ -25,7 +25,7 @@ import functools
 from collections.abc import Callable
 from typing import Final
 
-import orjson
+import msgspec
 
 from sharedlogkv_replica.core.access.authorization import Action
 from sharedlogkv_replica.core.health.readiness import Reason
@@ -81,7 +81,7 @@ class AdminHandler:
             _build_page("/livez", PUBLIC, self._livez),
             _build_page("/readyz", PUBLIC, self._readyz),
             _build_page("/metrics", MONITOR, lambda: Response(200, _METRICS, metrics())),
-            _build_page("/status", MONITOR, lambda: Response(200, _JSON, orjson.dumps(build_status(replica)))),
+            _build_page("/status", MONITOR, lambda: Response(200, _JSON, msgspec.json.encode(build_status(replica)))),
             _build_command("/leader/transfer", _ADMIN, self._transfer, parameter="to"),
             _build_command("/take-over", _ADMIN, self._take_over, parameter="store"),
             _build_command("/revisions/lost", _ADMIN, self._skip_revisions, parameter="through"),

@@ -79,9 +79,8 @@ class BackupEndpoints:
             document["encrypted"] = True
         if (accounts := self._service.backups.get_accounts()) is not None:
             document["accounts"] = self._describe_accounts(request, accounts, wanted_accounts)
-        return self._render(
-            document | {"time": datetime.fromtimestamp(clock.unix_seconds(), UTC), "problem": problem, "map": map_state}
-        )
+        now = datetime.fromtimestamp(clock.unix_seconds(), UTC)
+        return self._render(document | {"time": now, "problem": problem, "map": msgspec.to_builtins(map_state)})
 
     def _describe_accounts(self, request: Request, accounts: AccountsCopy, wanted: str | None) -> JsonObject:
         """Return the accounts in one piece, so that they belong to the summary's revision. Their size is limited."""

@@ -3,6 +3,7 @@
 import functools
 from collections.abc import Callable
 
+import msgspec
 import orjson
 
 from sharedlogkv_replica.core.access.authorization import Action, Caller, allowed_ranges, is_allowed
@@ -28,7 +29,7 @@ class SelfDescriptionEndpoints:
     def route_status(self, request: Request, query: bytes, _key: bytes) -> Callable[[], Answer]:
         """Route `GET /v1/status`."""
         parse_query(query, NO_PARAMETERS)
-        return lambda: _render(self._status.describe(request))
+        return lambda: _render(msgspec.to_builtins(self._status.describe(request)))
 
     def _render_caller(self, request: Request) -> Response:
         caller = request.require_caller()

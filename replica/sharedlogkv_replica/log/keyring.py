@@ -15,6 +15,7 @@ import logging
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from sharedlogkv.api.status import KeyRef, KeysStatus
 from sharedlogkv.inputs.files import UnusableFile, read_file
 from sharedlogkv.inputs.topic_keys import derive_key_id, parse_key
 from sharedlogkv_replica.aio import idle
@@ -128,15 +129,15 @@ class Keyring:
             )
         return self._describe_unloaded()
 
-    def describe(self) -> dict[str, object]:
+    def describe(self) -> KeysStatus:
         """Return the `encryption` object of the `/status` document. Needed keys after the first one are sorted."""
         needed = [self.loaded.get(key.id, key) for key in self._needed.values()]
         current = self._choose_current()
-        return {
-            "key": None if current is None else current._asdict(),
-            "loadedKeys": [key._asdict() for key in self.loaded.values()],
-            "neededKeys": [key._asdict() for key in needed[:1] + sorted(needed[1:])],
-        }
+        return KeysStatus(
+            key=None if current is None else KeyRef(*current),
+            loaded_keys=tuple(KeyRef(*key) for key in self.loaded.values()),
+            needed_keys=tuple(KeyRef(*key) for key in needed[:1] + sorted(needed[1:])),
+        )
 
     def _list_removed(self) -> list[KeyLabel]:
         present = self._ids_in_folder.values()

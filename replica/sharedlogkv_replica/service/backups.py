@@ -6,6 +6,7 @@ from typing import Final, NamedTuple, final
 from msgspec.structs import replace
 
 from sharedlogkv.api.reasons import Mark, select
+from sharedlogkv.api.status import MapStatus
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import FutureLike
 from sharedlogkv_replica.aio.tasks import start_task
@@ -72,7 +73,7 @@ class BackupSource(NamedTuple):
     identity: Ownership
     restore: Restore | None
     problem: str
-    map: dict[str, bool]
+    map: MapStatus
 
 
 class NameConflicts(NamedTuple):

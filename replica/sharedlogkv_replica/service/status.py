@@ -2,6 +2,7 @@
 
 from typing import Final, final
 
+from sharedlogkv.api.status import ReplicaStatus
 from sharedlogkv_replica.core.access.authorization import Action
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.replication.status import build_status
@@ -20,7 +21,7 @@ class StatusService:
         self._replica = replica
         self._guard = guard
 
-    def describe(self, call: Call) -> dict[str, object]:
+    def describe(self, call: Call) -> ReplicaStatus:
         """Return the `/status` document. Raises `AccessDenied` unless the caller has `MONITOR`."""
         self._guard.require_permission(call, MONITOR)
         return build_status(self._replica)

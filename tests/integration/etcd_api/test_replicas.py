@@ -9,10 +9,10 @@ import pytest
 from sharedlogkv_replica.app import App
 from sharedlogkv_replica.config import parse_config
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
-from sharedlogkv_replica.replication.status import build_status
 from tests.bench.programs import free_port
 from tests.support.eventually import eventually
 from tests.support.replica.etcd import GatewayClient, GrpcClient, refused
+from tests.support.replica.status import describe_replica
 
 
 @contextlib.asynccontextmanager
@@ -93,7 +93,7 @@ async def test_the_metrics_and_the_autoscaler_count_the_calls_of_both_transports
             app.replica.load_shedder.share = 1.0
             app.replica.load_shedder.check = lambda **_: None  # it would find no lag
             await refused(client.call("Range", key=b"a"))
-        load = build_status(app.replica)["load"]
+        load = describe_replica(app.replica)["load"]
         assert (load["servedRequests"], load["shedRequests"]) == (8, 2)  # a stream counts beside its keepalives
         url, opener = f"http://127.0.0.1:{app.admin.port}/metrics", urllib.request.OpenerDirector()
         opener.add_handler(urllib.request.HTTPHandler())

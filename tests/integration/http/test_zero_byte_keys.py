@@ -3,11 +3,11 @@
 import pytest
 
 from sharedlogkv_replica.core.records import Entry
-from sharedlogkv_replica.replication.status import build_status
 from tests.integration.http.watch_stream import changes_of, open_watch
 from tests.support.eventually import eventually
 from tests.support.replica.access import bearer, build_policy, build_user
 from tests.support.replica.http import Client, Service
+from tests.support.replica.status import describe_replica
 
 pytestmark = pytest.mark.asyncio
 
@@ -31,7 +31,7 @@ async def test_access_rules_cover_them(leader: Service, client: Client) -> None:
 
 
 async def test_those_of_another_program_get_a_revision_and_reserved_ones_a_warning(leader: Service) -> None:
-    assert build_status(leader.replica)["warnings"] == []
+    assert describe_replica(leader.replica)["warnings"] == []
     leader.broker.append([Entry(b"\0Zones", b"1"), Entry(bytes(8), b"2")])
     await eventually(lambda: leader.replica.store.get(bytes(8)))
     await leader.ask("PUT", "/v1/kv/key", body=b"")  # the rewrite goes first

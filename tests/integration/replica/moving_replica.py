@@ -4,11 +4,11 @@ import asyncio
 import contextlib
 
 from sharedlogkv_replica.grpc_server.connection import Http2Connection
-from sharedlogkv_replica.replication.status import build_status
 from tests.integration.etcd_api.test_replicas import running
 from tests.support.eventually import eventually
 from tests.support.replica.access import bearer, write_open_access_file
 from tests.support.replica.http import Client
+from tests.support.replica.status import describe_replica
 
 ALL = "share=1&by=count"
 BY_LOAD = "share=1"
@@ -24,7 +24,7 @@ class Moving:
     @property
     def load(self):
         """The `load` object of `/status`."""
-        return build_status(self.app.replica)["load"]
+        return describe_replica(self.app.replica)["load"]
 
     async def connect(self, port=None):
         """Return a new HTTP connection, by default to the data port."""

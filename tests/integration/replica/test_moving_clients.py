@@ -11,7 +11,6 @@ import websocket
 
 from sharedlogkv.client import Store
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
-from sharedlogkv_replica.replication.status import build_status
 from tests.integration.etcd_api.test_replicas import running
 from tests.integration.http.watch_stream import changes_of, open_watch
 from tests.integration.replica.moving_replica import ALL, BY_LOAD, moving_replica
@@ -19,6 +18,7 @@ from tests.support.eventually import eventually
 from tests.support.replica.access import build_policy, build_user, token_of
 from tests.support.replica.etcd import GatewayClient, GrpcClient
 from tests.support.replica.http import request
+from tests.support.replica.status import describe_replica
 
 pytestmark = pytest.mark.asyncio
 
@@ -170,7 +170,7 @@ async def test_writes_and_a_start_book_no_time_for_reads_on_any_replica(replica,
         for _ in range(100):
             await client.ask("PUT", "/v1/kv/key", body=b"1")
             await etcd.call("Put", key=b"key")
-        loads = replica.load, build_status(follower.replica)["load"]
+        loads = replica.load, describe_replica(follower.replica)["load"]
         assert [(load["serveCpuSeconds"], load["servedWrites"]) for load in loads] == [(0, 1), (0, 200)]
         assert all(load["writeCpuSeconds"] > 0 for load in loads)
         for _ in range(500):

@@ -12,10 +12,10 @@ from sharedlogkv_operator.clients.kube import CHILD_KINDS
 from sharedlogkv_replica.core.access import access_policy
 from sharedlogkv_replica.http_api.admin import AdminHandler
 from sharedlogkv_replica.log.memory import MemoryLog
-from sharedlogkv_replica.replication.status import build_status
 from tests.support.log.memory import MemoryBroker
 from tests.support.replica.access import open_guard
 from tests.support.replica.app import build_replica
+from tests.support.replica.status import describe_replica
 from tools.generate.reference import PAGES, cli
 from tools.generate.reference.docstrings import read_section
 from tools.generate.reference.resource import group_reasons
@@ -65,8 +65,8 @@ def test_every_kind_of_child_is_described():
 
 
 def test_every_field_of_the_status_is_described():
-    status = build_status(build_replica(MemoryLog(MemoryBroker())))
-    described = set(list_terms(build_status.__module__, "Fields"))
+    status = describe_replica(build_replica(MemoryLog(MemoryBroker())))
+    described = set(list_terms("sharedlogkv.api.status", "Fields"))
     fields = {"quotas", "quotaCount"}  # only in a store with quotas
     fields |= {"encryption"}  # only in an encrypted store
     fields |= {"leader.zone", "leader.brokerZone", "leader.placement", "leader.handoverCause"}  # only with a zone

@@ -16,11 +16,11 @@ from sharedlogkv_replica.replication.commit.batch_builder import REWRITE_INTERVA
 from sharedlogkv_replica.replication.commit.write_queue import BATCH_RECORDS
 from sharedlogkv_replica.replication.leadership.take_over import QUIET_SECONDS
 from sharedlogkv_replica.replication.replica import Replica
-from sharedlogkv_replica.replication.status import build_status
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker
 from tests.support.log.slow_log import SlowLog
 from tests.support.replica.owned_store import await_owner, new_store, owned_replica
+from tests.support.replica.status import describe_replica
 from tests.support.replica.transactions import if_version, is_written, put
 from tests.unit.replication.committer_bench import keys_in
 
@@ -71,7 +71,7 @@ async def test_a_foreign_record_does_not_take_a_revision_that_the_leader_may_giv
         broker.append([Entry(b"foreign", b"1")])
         await eventually(lambda: replica.store.get(b"foreign"))
         assert replica.revision == revision
-        assert build_status(replica)["foreignRecords"] == 1
+        assert describe_replica(replica)["foreignRecords"] == 1
 
 
 async def test_foreign_values_and_deletions_get_the_next_revisions_also_after_a_take_over() -> None:

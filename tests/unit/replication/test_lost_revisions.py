@@ -11,11 +11,11 @@ from sharedlogkv_replica.core.control_records import LOSS_KEY, SKIP_KEY, Ownersh
 from sharedlogkv_replica.core.records import BARRIER, Entry
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import HistoryGone, ReadOnlyStore, ReplicaError
-from sharedlogkv_replica.replication.status import build_status
 from tests.support import virtual_time
 from tests.support.eventually import eventually
 from tests.support.log.memory import FaultyLog, MemoryBroker
 from tests.support.replica.app import build_replica
+from tests.support.replica.status import describe_replica
 from tests.support.replica.transactions import put
 from tests.unit.replication.committer_bench import keys_in
 
@@ -79,7 +79,7 @@ def test_revisions_continue_above_the_lost_ones_and_watches_are_told(mode):
             await asyncio.sleep(SETTLE_SECONDS)
 
             assert replica.store.get(b"key")[1] == b"kept"
-            assert build_status(replica)["store"]["skippedTo"] > lost
+            assert describe_replica(replica)["store"]["skippedTo"] > lost
             assert "WritesLost" in replica.warnings()
             with pytest.raises(HistoryGone):
                 replica.history.require_events(lost, with_previous=False)
@@ -197,7 +197,7 @@ def test_a_new_log_that_skips_still_awaits_its_restore():
     async def main():
         async with running(new_broker(), lost_revision=300, await_restore=True) as replica:
             await asyncio.sleep(SETTLE_SECONDS)
-            assert (replica.revision > 300, build_status(replica)["restore"]["state"]) == (True, "Awaited")
+            assert (replica.revision > 300, describe_replica(replica)["restore"]["state"]) == (True, "Awaited")
 
     virtual_time.run(main())
 

@@ -29,9 +29,7 @@ def render() -> str:
         "Each `POST` needs the action `admin` (docs/access.md#actions).",
         format_terms(("request", "meaning"), read_section("sharedlogkv_replica.http_api.admin", "Endpoints")),
         "## Status",
-        format_terms(
-            ("field of `/status`", "meaning"), read_section("sharedlogkv_replica.replication.status", "Fields")
-        ),
+        format_terms(("field of `/status`", "meaning"), read_section("sharedlogkv.api.status", "Fields")),
         "`/readyz` and `/status` give one of these reasons. With an access file, only `/status` also has the message.",
         format_terms(("reason", "meaning"), describe_members(Reason)),
         "## Access",

@@ -275,16 +275,3 @@ class LeaderMode:
         if is_leader is None:
             raise TimeoutError("the leader can't be asked")
         return is_leader
-
-
-def describe_leader(view: LeaderView, *, lease_holds: bool, claim_failure: str | None) -> dict[str, object]:
-    """Return the `leader` object of the `/status` document. Its fields are a contract with the operator."""
-    return {
-        "role": view.role.value,
-        "term": view.term,
-        "name": view.name,
-        "address": view.address,
-        "leaseHolds": lease_holds,
-        "refusal": view.refusal,
-        "claimFailure": claim_failure,
-    }

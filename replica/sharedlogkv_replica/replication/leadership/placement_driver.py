@@ -6,6 +6,9 @@ import logging
 from collections.abc import Callable
 from typing import Final
 
+from msgspec import structs
+
+from sharedlogkv.api.status import LeaderStatus
 from sharedlogkv_replica.aio import clock, idle
 from sharedlogkv_replica.core.control_records import ResignationCause
 from sharedlogkv_replica.core.leadership.leader_view import Role
@@ -55,17 +58,18 @@ class PlacementDriver:
         self._ask_peer = ask_peer
         self._logged: PlacementState | None = None
 
-    def describe(self) -> dict[str, object]:
-        """Return the fields for the `leader` object of `/status`."""
+    def add_placement(self, leader: LeaderStatus) -> LeaderStatus:
+        """Return the `leader` object of `/status` with the fields about zones, if this replica has a zone."""
         if not self._zone:
-            return {}
+            return leader
         leads = self._election.view.role is Role.LEADER
-        return {
-            "zone": self._zone,
-            "brokerZone": self._find_broker_zone() or None,
-            "placement": self._policy.judge(clock.monotonic()).value if leads else None,
-            "handoverCause": self._policy.handover_cause.value or None,
-        }
+        return structs.replace(
+            leader,
+            zone=self._zone,
+            broker_zone=self._find_broker_zone() or None,
+            placement=self._policy.judge(clock.monotonic()).value if leads else None,
+            handover_cause=self._policy.handover_cause.value or None,
+        )
 
     def note_report(self, name: str, report: PeerReport) -> None:
         """Process the report of a peer."""

@@ -14,8 +14,11 @@ system calls and the TLS around its work, which take most of the time. The clock
 """
 
 from collections.abc import Callable
-from typing import Final, NamedTuple, final
+from typing import Final, final
 
+from msgspec import structs
+
+from sharedlogkv.api.status import LoadStatus
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.records import Batch
 from sharedlogkv_replica.replication.resources.meter import Meter
@@ -24,22 +27,6 @@ READS: Final = 0
 WRITES: Final = 1
 RECORDS: Final = 2
 BACKGROUND: Final = 3
-
-
-class ClientLoad(NamedTuple):
-    """The figures about clients. `replication/status.py` explains them."""
-
-    served_requests: int = 0
-    served_writes: int = 0
-    shed_requests: int = 0
-    connections: int = 0
-    refused_connections: int = 0
-    moved_connections: int = 0
-    occupancy: float = 0.0
-    user_occupancy: float = 0.0
-    heaviest_share: float = 0.0
-    pinned_share: float = 0.0
-    unresumable_streams: int = 0
 
 
 @final
@@ -55,7 +42,7 @@ class LoadMeter:
     def __init__(self, meter: Meter) -> None:
         self._meter = meter
         self.applied_bytes = 0
-        self.measure_clients: Callable[[], ClientLoad] = ClientLoad
+        self.measure_clients: Callable[[], LoadStatus] = LoadStatus
         self.on_client_work: Callable[[], None] = lambda: None
         self._started = clock.monotonic()
         self._account = BACKGROUND
@@ -130,34 +117,23 @@ class LoadMeter:
         """Seconds since the start."""
         return clock.monotonic() - self._started
 
-    def status(self, *, applied_records: int) -> dict[str, object]:
+    def status(self, *, applied_records: int) -> LoadStatus:
         """Return the `load` object of the `/status` document.
 
         Args:
             applied_records: number of records applied since the start.
         """
-        clients = self.measure_clients()
-        return {
-            "uptimeSeconds": self.uptime_seconds,
-            "cpuLimit": self._meter.read_cpu_limit(),
-            "memoryBytes": self._meter.read_resident_bytes(),
-            "applyCpuSeconds": self.apply_cpu_seconds,
-            "appliedRecords": applied_records,
-            "appliedBytes": self.applied_bytes,
-            "fetchWaitSeconds": self.fetch_wait_seconds,
-            "serveCpuSeconds": self.serve_cpu_seconds,
-            "writeCpuSeconds": self.write_cpu_seconds,
-            "backgroundCpuSeconds": self._read_seconds(BACKGROUND),
-            "cpuWaitSeconds": self.cpu_wait_seconds,
-            "servedRequests": clients.served_requests,
-            "servedWrites": clients.served_writes,
-            "shedRequests": clients.shed_requests,
-            "connections": clients.connections,
-            "refusedConnections": clients.refused_connections,
-            "movedConnections": clients.moved_connections,
-            "occupancy": clients.occupancy,
-            "userOccupancy": clients.user_occupancy,
-            "heaviestShare": clients.heaviest_share,
-            "pinnedShare": clients.pinned_share,
-            "unresumableStreams": clients.unresumable_streams,
-        }
+        return structs.replace(
+            self.measure_clients(),
+            uptime_seconds=self.uptime_seconds,
+            cpu_limit=self._meter.read_cpu_limit(),
+            memory_bytes=self._meter.read_resident_bytes(),
+            apply_cpu_seconds=self.apply_cpu_seconds,
+            applied_records=applied_records,
+            applied_bytes=self.applied_bytes,
+            fetch_wait_seconds=self.fetch_wait_seconds,
+            serve_cpu_seconds=self.serve_cpu_seconds,
+            write_cpu_seconds=self.write_cpu_seconds,
+            background_cpu_seconds=self._read_seconds(BACKGROUND),
+            cpu_wait_seconds=self.cpu_wait_seconds,
+        )

@@ -3,6 +3,7 @@
 import enum
 from collections import Counter
 
+from sharedlogkv.api.status import StartStatus
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.replication.start.exchange import Failure
 
@@ -68,13 +69,13 @@ class StartProgress:
             self._began_at, self.fallback_reason = clock.monotonic(), None
             self.enter(Phase.REPLAYING)
 
-    def describe(self) -> dict[str, object]:
-        """Return the `start` object of the `/status` document. Its fields are a contract with the operator."""
-        return {
-            "source": self.source.value,
-            "donor": self.donor,
-            "phase": self.phase.value,
-            "progress": self.ratio,
-            "seconds": self.seconds,
-            "fallbackReason": self.fallback_reason,
-        }
+    def describe(self) -> StartStatus:
+        """Return the `start` object of the `/status` document."""
+        return StartStatus(
+            source=self.source.value,
+            donor=self.donor,
+            phase=self.phase.value,
+            progress=self.ratio,
+            seconds=self.seconds,
+            fallback_reason=self.fallback_reason,
+        )

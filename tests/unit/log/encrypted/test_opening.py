@@ -187,7 +187,7 @@ async def test_a_key_that_is_removed_before_its_first_use_is_not_used_until_it_r
     log.keyring.load()
     await append(log, Entry(b"key", b"1"))
     assert await read_values(await open_with("a")) == [b"1"]
-    assert log.keyring.describe()["key"]["name"] == "a"
+    assert log.keyring.describe().key.name == "a"
 
     write_keys(tmp_path / "a-b", "b")
     log.keyring.load()

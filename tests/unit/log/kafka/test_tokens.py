@@ -20,9 +20,9 @@ from sharedlogkv_replica.errors import ConfigError
 from sharedlogkv_replica.log.kafka import security as security_module
 from sharedlogkv_replica.log.kafka.security import KafkaSecurity
 from sharedlogkv_replica.log.open import open_log
-from sharedlogkv_replica.replication.status import build_status
 from tests.support.log.token_server import sign_token
 from tests.support.replica.app import build_replica
+from tests.support.replica.status import describe_replica
 from tests.support.saved_forms import SAVED_FORMS
 
 ROLE = "arn:aws:iam::123456789012:role/store"
@@ -253,10 +253,10 @@ async def test_the_status_names_the_cause_while_there_is_no_token(clock: Clock, 
     log = open_log("kafka://127.0.0.1:1/topic", security=parse_security(f"token-file={(file := tmp_path / 'token')}"))
     replica = build_replica(log)
     await clock.renew_after(0, log._security.tokens)
-    (warning,) = build_status(replica)["warnings"]
+    (warning,) = describe_replica(replica)["warnings"]
     assert warning["reason"] == "TokenUnavailable"
     assert f"{file} can't be read" in warning["message"]
     file.write_text("opaque")
     await clock.renew_after(RETRY_SECONDS, log._security.tokens)
-    assert build_status(replica)["warnings"] == []
+    assert describe_replica(replica)["warnings"] == []
     await log.close()

@@ -8,13 +8,13 @@ from sharedlogkv_replica.core.records import Entry, Position
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.log.memory import MemoryLog
 from sharedlogkv_replica.replication.follow.log_monitor import CHECK_SECONDS, LogMonitor
-from sharedlogkv_replica.replication.status import build_status
 from tests.support.background import in_background
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, FaultyLog, MemoryBroker
 from tests.support.log.site import numbered
 from tests.support.replica.app import build_replica
 from tests.support.replica.owned_store import new_store, owned_replica
+from tests.support.replica.status import describe_replica
 from tests.support.replica.transactions import put
 
 pytestmark = pytest.mark.asyncio
@@ -27,7 +27,7 @@ async def test_a_running_replica_keeps_the_keys_of_a_lost_beginning_and_a_new_on
     broker = await new_store("prod")
     async with owned_replica(broker, "prod", write_mode=write_mode) as running:
         await asyncio.sleep(2.5 * CHECK_SECONDS)
-        assert build_status(running)["warnings"] == []
+        assert describe_replica(running)["warnings"] == []
         broker.delete_before(Position(broker.end - 1))
         await eventually(running.warnings)
         assert "this replica still has their keys, but" in running.warnings()["BeginningLost"]
@@ -38,7 +38,7 @@ async def test_a_running_replica_keeps_the_keys_of_a_lost_beginning_and_a_new_on
         assert all(command in message for command in ("kubectl slkv rescue", "slkv backup", "slkv restore"))
         assert f"begins at offset {broker.begin} instead of 0" in message
         assert "this replica lacks their keys" in message
-        assert build_status(new)["warnings"] == [{"reason": "BeginningLost", "message": message}]
+        assert describe_replica(new)["warnings"] == [{"reason": "BeginningLost", "message": message}]
         await eventually(lambda: new.readiness.ready, timeout_seconds=70)  # until the old replica counts as gone
 
 

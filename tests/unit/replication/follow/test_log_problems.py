@@ -10,12 +10,12 @@ from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import TakeOverRefused
 from sharedlogkv_replica.replication.leadership.take_over import QUIET_SECONDS
-from sharedlogkv_replica.replication.status import build_status
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker
 from tests.support.log.slow_log import SlowLog
 from tests.support.replica.app import build_follower
 from tests.support.replica.owned_store import await_owner, copy_log, new_store, owned_replica
+from tests.support.replica.status import describe_replica
 from tests.support.replica.transactions import put
 from tests.unit.replication.committer_bench import records_in
 
@@ -72,7 +72,7 @@ async def test_a_read_only_replica_starts_during_an_open_transaction_and_reports
         assert [key for key, _ in replica.store.scan(b"", None)] == [b"committed"]
         await eventually(lambda: list(replica.follower.warnings()) == ["ForeignTransaction"])
         broker.end_transaction(commit=True)
-        await eventually(lambda: replica.store.get(b"open") and build_status(replica)["warnings"] == [])
+        await eventually(lambda: replica.store.get(b"open") and describe_replica(replica)["warnings"] == [])
 
 
 async def test_a_skipped_record_is_reported_until_a_replay_has_read_everything() -> None:

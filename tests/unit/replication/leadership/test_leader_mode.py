@@ -16,11 +16,11 @@ from sharedlogkv_replica.errors import LogUnavailable, NoLeader, WaitTimeout
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim, FencedWriter
 from sharedlogkv_replica.log.memory import MemoryLog
 from sharedlogkv_replica.replication.replica import HANG_TIMEOUT_SECONDS, Replica
-from sharedlogkv_replica.replication.status import build_status
 from tests.support import virtual_time
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, MemoryBroker
 from tests.support.replica.app import build_replica
+from tests.support.replica.status import describe_replica
 from tests.support.replica.transactions import is_written, put, repeated
 
 
@@ -118,10 +118,10 @@ def test_the_status_has_the_cause_of_a_failed_claim_until_a_claim_succeeds() -> 
 
         writer.claim = fail
         async with running(log) as replica:
-            await eventually(lambda: build_status(replica)["leader"]["claimFailure"] == "tls.key is empty")
+            await eventually(lambda: describe_replica(replica)["leader"]["claimFailure"] == "tls.key is empty")
             del writer.claim
             assert is_written(await replica.write(put(b"k", b"1")))
-            assert build_status(replica)["leader"]["claimFailure"] is None
+            assert describe_replica(replica)["leader"]["claimFailure"] is None
 
     virtual_time.run(main())
 

@@ -18,11 +18,11 @@ from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import LogRefused, NotReady, TakeOverRefused
 from sharedlogkv_replica.replication.leadership.take_over import QUIET_SECONDS, TAKE_OVER_SECONDS
 from sharedlogkv_replica.replication.replica import Replica
-from sharedlogkv_replica.replication.status import build_status
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, MemoryBroker
 from tests.support.log.slow_log import SlowLog
 from tests.support.replica.owned_store import await_owner, copy_log, new_store, owned_replica, owners_in
+from tests.support.replica.status import describe_replica
 from tests.support.replica.transactions import is_written, put
 from tests.unit.replication.committer_bench import keys_in
 
@@ -49,7 +49,7 @@ async def test_a_store_names_its_owner_without_a_write(write_mode: WriteMode) ->
     async with owned_replica(broker, "prod", write_mode=write_mode) as replica:
         record = await await_owner(replica, "prod")
         assert record.log_id == broker.log_id
-        assert build_status(replica)["ownership"] == {
+        assert describe_replica(replica)["ownership"] == {
             "owner": "prod",
             "topicId": broker.log_id,
             "storeId": record.store_id,

@@ -45,9 +45,9 @@ def test_bytes_are_estimated_from_the_last_record_of_each_batch() -> None:
 def test_the_status_counts_memory_once_it_is_resident() -> None:
     load, size_bytes = LoadMeter(ProcessMeter()), 64 << 20
     with mmap.mmap(-1, size_bytes) as memory:
-        before = load.status(applied_records=0)["memoryBytes"]
+        before = load.status(applied_records=0).memory_bytes
         memory.write(b"x" * size_bytes)
-        after = load.status(applied_records=0)["memoryBytes"]
+        after = load.status(applied_records=0).memory_bytes
     assert isinstance(before, int)
     assert after == pytest.approx(before + size_bytes, abs=size_bytes / 2)
 
@@ -124,7 +124,12 @@ def test_cpu_time_goes_to_the_account_of_the_latest_work_and_the_start_is_backgr
         load.book_to(account)
         meter.seconds += seconds
     status = load.status(applied_records=0)
-    assert [status[f"{name}CpuSeconds"] for name in ("serve", "write", "apply", "background")] == [33, 2, 4, 24]
+    assert [getattr(status, f"{name}_cpu_seconds") for name in ("serve", "write", "apply", "background")] == [
+        33,
+        2,
+        4,
+        24,
+    ]
 
 
 def test_a_run_of_reads_reads_the_clock_once():
