@@ -2,7 +2,8 @@
 # Schemas that occur more than once are YAML anchors (&name ... *name), defined where they first occur.
 #
 # The operator converts text to canonical values (core/model/spec_forms.py), so the rules here must accept all spellings:
-# - An enum lists its canonical words first, and then their other letter cases. Rules compare in lower case.
+# - An enum lists its canonical words first, and then the other letter cases of older words. A new word has only one
+#   spelling. Rules compare in lower case.
 # - `minimum` and `maximum` apply only to numbers, so a rule repeats them for text. CEL needs a unit in a duration,
 #   so the rule appends ".0s": "60" becomes "60.0s", and "1m" becomes "1m.0s", which is one minute plus zero seconds.
 apiVersion: apiextensions.k8s.io/v1
@@ -1208,6 +1209,16 @@ spec:
                       type: string
                       description: RuntimeClass of the pods.
                       maxLength: 253
+                    schedulerName:
+                      type: string
+                      description: Scheduler of the pods.
+                      maxLength: 253
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                    hostUsers:
+                      type: boolean
+                      description: >-
+                        With false, each pod has its own user namespace. The nodes must support this. Before Kubernetes
+                        1.33, it needs the feature gate UserNamespacesSupport.
                     dnsPolicy:
                       type: string
                       description: DNS policy of the pods. Backups and restores must still resolve the name of the Service.
@@ -1515,11 +1526,12 @@ spec:
                     trafficDistribution:
                       type: string
                       description: >-
-                        PreferClose sends clients to replicas in their own zone, if there are any. None uses all
-                        replicas. If unset, it is PreferClose, but the built-in autoscaler switches to None while the
-                        clients of one zone need help. Ignored before Kubernetes 1.31.
+                        PreferSameZone and its older name PreferClose send clients to replicas in their own zone, if
+                        there are any. None uses all replicas. If unset, it is PreferClose, but the built-in autoscaler
+                        switches to None while the clients of one zone need help. Before Kubernetes 1.31, PreferClose is
+                        ignored, and PreferSameZone is refused.
                       maxLength: 16
-                      enum: [PreferClose, None, preferClose, none, preferclose, PREFERCLOSE, NONE]
+                      enum: [PreferSameZone, PreferClose, None, preferClose, none, preferclose, PREFERCLOSE, NONE]
                     moveClients:
                       type: boolean
                       description: >-
@@ -2145,7 +2157,7 @@ spec:
                   description: >-
                     Additions to the pods that take and restore backups. They also get the image of the replicas, and from
                     podTemplate the pull secrets, the service account, the security contexts, the DNS settings, the host
-                    aliases and the choice of nodes.
+                    aliases, hostUsers, the scheduler and the choice of nodes.
                   properties:
                     labels:
                       type: object

@@ -1148,7 +1148,8 @@ spec:
                 description: Additions to the pods that take and restore backups.
                   They also get the image of the replicas, and from podTemplate the
                   pull secrets, the service account, the security contexts, the DNS
-                  settings, the host aliases and the choice of nodes.
+                  settings, the host aliases, hostUsers, the scheduler and the choice
+                  of nodes.
                 properties:
                   annotations:
                     additionalProperties:
@@ -2572,6 +2573,11 @@ spec:
                     x-kubernetes-list-map-keys:
                     - ip
                     x-kubernetes-list-type: map
+                  hostUsers:
+                    description: With false, each pod has its own user namespace.
+                      The nodes must support this. Before Kubernetes 1.33, it needs
+                      the feature gate UserNamespacesSupport.
+                    type: boolean
                   imagePullSecrets:
                     description: Secrets in the same namespace for pulling the images.
                     items:
@@ -2642,6 +2648,11 @@ spec:
                   runtimeClassName:
                     description: RuntimeClass of the pods.
                     maxLength: 253
+                    type: string
+                  schedulerName:
+                    description: Scheduler of the pods.
+                    maxLength: 253
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                     type: string
                   securityContext:
                     description: Security context of the pods. Each field replaces
@@ -3095,12 +3106,14 @@ spec:
                       clients move. This does not depend on autoscaling.mode.
                     type: boolean
                   trafficDistribution:
-                    description: PreferClose sends clients to replicas in their own
-                      zone, if there are any. None uses all replicas. If unset, it
-                      is PreferClose, but the built-in autoscaler switches to None
-                      while the clients of one zone need help. Ignored before Kubernetes
-                      1.31.
+                    description: PreferSameZone and its older name PreferClose send
+                      clients to replicas in their own zone, if there are any. None
+                      uses all replicas. If unset, it is PreferClose, but the built-in
+                      autoscaler switches to None while the clients of one zone need
+                      help. Before Kubernetes 1.31, PreferClose is ignored, and PreferSameZone
+                      is refused.
                     enum:
+                    - PreferSameZone
                     - PreferClose
                     - None
                     - preferClose

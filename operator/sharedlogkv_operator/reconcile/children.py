@@ -408,12 +408,11 @@ class Children:
         if child.wanted is None:
             return Change(child.kind, None, child.live, f"delete {child.kind}")
         try:
-            dry_run = await self._kube.dry_run_child(child.wanted)
+            return plan_apply(child.wanted, child.live, dry_run=await self._kube.dry_run_child(child.wanted))
         except KubeRefused as error:
             fields = " and ".join(filter(None, [USER_FIELDS.get(child.kind), "spec.inheritedMetadata"]))
             effect = "" if child.kind == "CronJob" else ", so no child was changed"
             raise KubeRefused(f"the {child.kind} failed its dry run{effect}: {error}. Check {fields}") from error
-        return plan_apply(child.wanted, child.live, dry_run=dry_run)
 
     async def _write(self, resource: Resource, change: Change, turn: Turn) -> JsonObject | None:
         """Return the stored child; None after a deletion."""

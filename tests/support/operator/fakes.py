@@ -92,6 +92,7 @@ class FakeKube:
         self.events: dict[str, Manifest] = {}
         self.refusing_namespaces: set[str] = set()  # served, but its resources may not be listed
         self.creation_time = "2026-01-01T00:00:00Z"  # of new CronJobs and Jobs
+        self.version = (1, 34)
         self.calls: list[str] = []
         self.fresh_reads: list[str] = []
         self._cached = self
@@ -167,7 +168,7 @@ class FakeKube:
 
     async def get_version(self) -> tuple[int, int]:
         """See `KubeClient`."""
-        return (1, 34)
+        return self.version
 
     async def get_issuer(self) -> Issuer:
         """See `KubeClient`."""

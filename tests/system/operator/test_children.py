@@ -3,6 +3,7 @@
 import pytest
 
 from tests.support.cluster.live_store import NO_NODE, Manifest, Store
+from tests.support.operator.jobs import BACKUP
 
 pytestmark = pytest.mark.asyncio
 
@@ -37,6 +38,11 @@ async def read_plan(store: Store) -> list[str]:
     await store.reconcile()
     await store.annotate({"sharedlog.dev/plan": None})
     return list((await store.read())["status"]["plan"])
+
+
+async def read_version(store: Store) -> tuple[int, int]:
+    _, version = await store.api.request("GET", "/version")
+    return int(version["major"]), int(version["minor"].rstrip("+"))
 
 
 async def read_pod_spec(store: Store) -> Manifest:
@@ -78,6 +84,37 @@ async def test_a_mistake_in_the_pod_template_is_reported_and_no_child_is_written
     assert words in message
     assert "Check spec.podTemplate" in message
     assert await store.children() == set()
+
+
+async def test_a_scheduler_and_a_user_namespace_reach_all_pods_or_no_child_is_written(store: Store) -> None:
+    fields = {"schedulerName": "packer", "hostUsers": False}
+    await store.create(podTemplate={**NO_NODE, **fields}, backup=BACKUP)
+    await store.reconcile()
+    if await read_version(store) < (1, 33):  # The feature gate is off by default.
+        assert await store.condition("Stalled") == ("True", "ChildRefused")
+        assert "this Kubernetes drops hostUsers" in await store.message()
+        assert await store.children() == set()
+        return
+    job = (await store.read("CronJob"))["spec"]["jobTemplate"]["spec"]["template"]["spec"]
+    for pod in (await read_pod_spec(store), job):
+        assert {name: pod[name] for name in fields} == fields
+    assert await read_plan(store) == []
+    await store.change(podTemplate=dict.fromkeys(fields))
+    await store.reconcile()
+    pod = await read_pod_spec(store)
+    assert (pod["schedulerName"], pod.get("hostUsers")) == ("default-scheduler", None)
+
+
+async def test_prefer_same_zone_reaches_the_service_under_a_name_that_kubernetes_knows(store: Store) -> None:
+    await store.create(service={"trafficDistribution": "PreferSameZone"})
+    await store.reconcile()
+    if (version := await read_version(store)) < (1, 31):
+        assert await store.condition("Stalled") == ("True", "ChildRefused")
+        assert "trafficDistribution" in await store.message()
+        return
+    expected = "PreferSameZone" if version >= (1, 34) else "PreferClose"
+    assert (await store.read("Service"))["spec"]["trafficDistribution"] == expected
+    assert await read_plan(store) == []
 
 
 async def test_a_load_balancer_is_applied_once_and_can_become_a_cluster_ip(store: Store) -> None:

@@ -45,6 +45,8 @@ ACCEPTED: dict[str, Manifest] = {
     "inherited metadata": {"inheritedMetadata": {"labels": {"team": "a"}, "annotations": {"a.example/b": "c d"}}},
     "a ceiling for the memory": {"autoscaling": {"maxMemory": "1.5 GiB"}},
     "two IP families": {"service": {"ipFamilyPolicy": "requireDualStack", "ipFamilies": ["ipv6", "IPv4"]}},
+    "the zone of the client": {"service": {"trafficDistribution": "PreferSameZone"}},
+    "a scheduler and a user namespace": with_template(schedulerName="packer.example", hostUsers=False),
     "one broker": with_servers("kafka:9092"),
     "three brokers": with_servers("kafka-0.kafka.svc:9092,kafka-1.kafka.svc:9092,10.0.0.1:9093"),
     "the lowest and the highest port": with_servers("a:1,b:9,c:10000,d:59999,e:65535"),
@@ -145,6 +147,8 @@ def includes(found: object, given: object) -> bool:
 
 REFUSED: dict[str, tuple[Manifest, str]] = {
     "a rollout that can't replace a pod": ({"rollout": {"maxSurge": "0%"}}, "needs a rollout.maxUnavailable above 0"),
+    "a new word in another letter case": ({"service": {"trafficDistribution": "prefersamezone"}}, "supported values"),
+    "a scheduler with a blank": (with_template(schedulerName="my packer"), "podTemplate.schedulerName"),
     "a budget above 100%": ({"disruptionBudget": {"maxUnavailable": "101%"}}, "disruptionBudget.maxUnavailable"),
     "an inherited label of the operator": (
         {"inheritedMetadata": {"labels": {"sharedlog.dev/store": "a"}}},

@@ -45,6 +45,9 @@ OLDER_THAN_FEATURES = {
     "console.enabled",
 }
 
+WITH_ONE_SPELLING = {"PreferSameZone"}
+"""New words of enums. Each further spelling is one more that an admission policy can miss."""
+
 ALWAYS_RENEWED = {"leader", "lagSeconds", "plan", "scaling"}
 """The fields of the status that a pass removes if it could not observe them."""
 
@@ -144,7 +147,10 @@ def test_the_operator_knows_each_word_of_the_crd_in_any_letter_case(path: str) -
     assert f"spec.{path}" in FORMS, f"give spec.{path} an Enum or a Literal as its type"
     for word in list_words(FIELDS[path]):
         assert FORMS[f"spec.{path}"](word.swapcase()) == word
-        assert {word.lower(), word.upper()} <= set(FIELDS[path]["enum"])
+        if word not in WITH_ONE_SPELLING:
+            assert {word.lower(), word.upper()} <= set(FIELDS[path]["enum"]), f"add {word} to WITH_ONE_SPELLING"
+        else:
+            assert [each for each in FIELDS[path]["enum"] if each.lower() == word.lower()] == [word]
 
 
 def test_each_duration_and_size_may_be_text() -> None:

@@ -38,6 +38,7 @@ TODAY = {
     },
     "console": {"enabled": False},
     "startFrom": "Log",
+    "podTemplate": {"hostUsers": False, "schedulerName": "packer"},
     "backup": {"schedule": "0 3 * * *", "destination": STORAGE | {"serverSideEncryption": {"algorithm": "AES256"}}},
     "bootstrap": {"backup": STORAGE | {"allowEmpty": True, "store": "shop", "time": "2026-03-01T14:05:00Z"}},
 }

@@ -19,12 +19,20 @@ from typing import Final
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.children.adoption import is_leftover, is_owned
 from sharedlogkv_operator.core.children.manifests import Manifest, add_metadata, compute_digest
+from sharedlogkv_operator.core.errors import KubeRefused
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
 from sharedlogkv_operator.core.model.resource import Identity
 from sharedlogkv_operator.core.text import shorten
 
 DIFFERENCES_SHOWN: Final = 10
 TEXT_LIMIT: Final = 120
+
+GATED_VALUES: Final = (
+    ("spec.template.spec.hostUsers", False, "UserNamespacesSupport"),
+    ("spec.jobTemplate.spec.template.spec.hostUsers", False, "UserNamespacesSupport"),
+    ("spec.trafficDistribution", "PreferSameZone", "ServiceTrafficDistribution"),
+)
+"""Values of children that an API server silently drops without a feature gate: path, value and gate."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,7 +133,15 @@ def is_outdated(identity: Identity, child: Child) -> bool:
 
 
 def plan_apply(wanted: Manifest, live: JsonObject | None, *, dry_run: JsonObject) -> Change:
-    """Return the change that applies `wanted`. `dry_run` is the API server's response to a dry run of it."""
+    """Return the change that applies `wanted`. `dry_run` is the API server's response to a dry run of it.
+
+    Raises:
+        KubeRefused: the API server has dropped one of `GATED_VALUES`. Pods must not run with less isolation than asked.
+    """
+    for path, value, gate in GATED_VALUES:
+        *parents, field = path.split(".")
+        if get_object(wanted, *parents).get(field) == value and field not in get_object(dry_run, *parents):
+            raise KubeRefused(f"this Kubernetes drops {field}: remove it, upgrade, or enable the feature gate {gate}")
     kind, name = str(wanted["kind"]), get_object(wanted, "metadata")["name"]
     description = f"{'create' if live is None else 'change'} {kind} {name}"
     if live is not None:

@@ -33,8 +33,8 @@ MOUNT_ROOT: Final = "/etc/sharedlogkv"
 REPLICA_VOLUME, TLS_VOLUME, CLIENT_CA_VOLUME = "replica", "tls", "client-ca"
 
 SHARED_POD_FIELDS: Final = (
-    *("serviceAccountName", "runtimeClassName", "imagePullSecrets"),
-    *("priorityClassName", "nodeSelector", "tolerations"),
+    *("serviceAccountName", "runtimeClassName", "hostUsers", "imagePullSecrets"),
+    *("schedulerName", "priorityClassName", "nodeSelector", "tolerations"),
     *("dnsPolicy", "dnsConfig", "hostAliases"),
 )
 """The fields of `spec.podTemplate` that the pods of replicas and of Jobs get unchanged."""
@@ -95,13 +95,21 @@ def build_service(
         # The API server keeps a policy that is no longer applied. A policy that a user has set by hand stays.
         "ipFamilyPolicy": service.ip_family_policy or ("SingleStack" if _owns_ip_family_policy(live or {}) else None),
         "ipFamilies": list(service.ip_families),
+        "trafficDistribution": _choose_traffic_distribution(service.traffic_distribution, kubernetes_version),
     }
     spec |= {name: value for name, value in optional.items() if value}
-    # Kubernetes 1.29 refuses the field, and 1.30 has it behind a feature gate (KEP-4444).
-    if service.traffic_distribution != "None" and kubernetes_version >= (1, 31):
-        spec["trafficDistribution"] = service.traffic_distribution or "PreferClose"
     manifest = _build_child(resource.identity, api_version="v1", kind="Service", spec=spec)
     return add_metadata(manifest, "annotations", service.annotations) if service.annotations else manifest
+
+
+def _choose_traffic_distribution(chosen: str | None, version: tuple[int, int]) -> str | None:
+    """Return the value for this Kubernetes. 1.31 has enabled the field (KEP-4444), and 1.34 its new name (KEP-3015).
+
+    `PreferSameZone` also goes to a Kubernetes without the field, so that the dry run reports the problem.
+    """
+    if chosen == "PreferSameZone":
+        return "PreferClose" if (1, 31) <= version < (1, 34) else chosen
+    return "PreferClose" if chosen != "None" and version >= (1, 31) else None
 
 
 def _owns_ip_family_policy(service: JsonObject) -> bool:
@@ -295,7 +303,7 @@ def build_pod_settings(template: PodTemplate) -> Manifest:
             "seccompProfile": {"type": "RuntimeDefault"},
             **template.security_context,
         },
-        **{name: value for name, value in optional.items() if value},
+        **{name: value for name, value in optional.items() if value or value is False},
     }
 
 

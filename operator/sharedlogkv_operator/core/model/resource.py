@@ -191,6 +191,8 @@ class PodTemplate(ApiStruct, frozen=True):
     service_account_name: str | None = None
     automount_service_account_token: bool = False
     runtime_class_name: str | None = None
+    scheduler_name: str | None = None
+    host_users: bool | None = None
     dns_policy: str | None = None
     dns_config: JsonObject | None = None
     host_aliases: Sequence[JsonObject] | None = None
@@ -234,7 +236,7 @@ class ServiceSpec(ApiStruct, frozen=True):
     """`spec.service`."""
 
     type: Literal["ClusterIP", "NodePort", "LoadBalancer"]
-    traffic_distribution: Literal["PreferClose", "None"] | None = None
+    traffic_distribution: Literal["PreferSameZone", "PreferClose", "None"] | None = None
     move_clients: bool = True
     annotations: Mapping[str, str] = {}
     load_balancer_class: str | None = None

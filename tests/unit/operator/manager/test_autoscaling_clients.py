@@ -65,12 +65,16 @@ async def test_the_routing_survives_a_restart_but_not_the_users_choice(change):
 
 @pytest.mark.parametrize(
     "service",
-    [{"trafficDistribution": "PreferClose"}, {"annotations": {"service.kubernetes.io/topology-mode": "Auto"}}],
+    [
+        {"trafficDistribution": "PreferClose"},
+        {"trafficDistribution": "PreferSameZone"},
+        {"annotations": {"service.kubernetes.io/topology-mode": "Auto"}},
+    ],
 )
 async def test_a_chosen_routing_stays(service):
     world = await begin("abab", **service)
     await world.sync(4)
-    assert (world.routing, world.count) == ("PreferClose", 4)
+    assert (world.routing, world.count) == (service.get("trafficDistribution", "PreferClose"), 4)
 
 
 @pytest.mark.parametrize("mode", ["BuiltIn", "None"])

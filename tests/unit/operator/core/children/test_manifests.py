@@ -144,6 +144,8 @@ def test_pod_template_fields_reach_the_pods() -> None:
         "serviceAccountName": "mine",
         "automountServiceAccountToken": True,
         "runtimeClassName": "gvisor",
+        "schedulerName": "packer",
+        "hostUsers": False,
         "initContainers": [{"name": "setup"}],
         "imagePullSecrets": [{"name": "registry"}],
     }
@@ -235,7 +237,12 @@ def test_security_contexts_are_merged_with_the_defaults() -> None:
 
 
 @pytest.mark.parametrize(
-    ("value", "minor", "expected"), [("PreferClose", 31, "PreferClose"), ("PreferClose", 30, None), ("None", 31, None)]
+    ("value", "minor", "expected"),
+    [
+        *(("PreferClose", 31, "PreferClose"), ("PreferClose", 30, None), ("PreferClose", 35, "PreferClose")),
+        *(("PreferSameZone", 31, "PreferClose"), ("PreferSameZone", 33, "PreferClose")),
+        *(("PreferSameZone", 34, "PreferSameZone"), ("None", 31, None)),
+    ],
 )
 def test_traffic_distribution_is_set_only_if_kubernetes_supports_it(value: str, minor: int, expected: object) -> None:
     resource = build_resource(spec={"service": {"type": "ClusterIP", "trafficDistribution": value}})
