@@ -23,7 +23,7 @@ class ScaledWorld(World):
         offered: requests per second to all replicas together. Each takes 200 µs.
         appended: records per second. Each takes 100 µs.
         unreachable: the pods that do not answer.
-        leader: the leader's pod.
+        leader: the leader's pod; by default the first pod.
         unresumable_streams: what each replica reports; None for replicas of 0.4.0.
     """
 
@@ -114,7 +114,9 @@ class ScaledWorld(World):
             unresumable_streams=self.unresumable_streams,
         )
         log = LogStatus(position=int(self.end), end=int(self.end), lag_seconds=0.0)
-        status = build_replica_status(leader=view_election(name, self.leader or None, 1), log=log, load=load)
+        status = build_replica_status(
+            leader=view_election(name, self.leader or self.kube.pods[0]["metadata"]["name"], 1), log=log, load=load
+        )
         if name in self.unreachable:
             self.replicas.statuses.pop(ip, None)
         else:

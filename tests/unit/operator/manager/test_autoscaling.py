@@ -154,6 +154,7 @@ async def test_an_unreachable_leader_stays_if_its_followers_name_it() -> None:
 
 async def test_a_leftover_deletion_cost_is_removed() -> None:
     world = await begin(minReplicas=1)
+    world.leader = world.kube.pods[1]["metadata"]["name"]
     world.kube.pods[0]["metadata"]["annotations"] = {"controller.kubernetes.io/pod-deletion-cost": "-1000"}
     world.offered = 7_200.0
     await world.sync(12)
