@@ -234,7 +234,7 @@ class LoadStatus(_Part, frozen=True):
 
 
 class StoreStatus(_Part, frozen=True):
-    """`store`. `revision` is None for a release without revisions, and `skipped_to` for one that can't skip them."""
+    """`store`. `revision` is None for a release without revisions, and `skipped_to` for a release without skips."""
 
     id: str | None = None
     name: str | None = None

@@ -43,7 +43,7 @@ class Replicas:
         wanted: desired number of replicas.
         deployment: the status of the Deployment.
         write_mode: the write mode in the Deployment's pod template.
-        spec, binding: those of the resource at the time of the observation.
+        spec, binding: the resource's spec and topic at the time of the observation.
         owner: the resource's name as a topic owner; None if the store is ReadOnly or not bound.
         pods: the pods that are not terminating.
         statuses: the `/status` of each replica that has answered, by pod. Pods of a former topic are left out.
