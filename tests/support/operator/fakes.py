@@ -258,7 +258,7 @@ class FakeKube:
     async def list_secrets(self, namespace, selector):
         """See `KubeClient`."""
         with self._read("list_secrets", fresh=True):
-            return _select(
+            return select(
                 [each for each in self.secrets.values() if each.get("metadata", {}).get("labels")], namespace, selector
             )
 
@@ -330,27 +330,27 @@ class FakeKube:
     async def list_pods(self, namespace: str, selector: str, *, fresh: bool = False) -> Sequence[Manifest]:
         """See `KubeClient`."""
         with self._read("list_pods", fresh=fresh):
-            return _select((self if fresh else self._cached).pods, namespace, selector)
+            return select((self if fresh else self._cached).pods, namespace, selector)
 
     async def list_topic_pods(self, topic_id: str) -> Sequence[Manifest]:
         """See `KubeClient`."""
         with self._read("list_pods", fresh=True):
-            return _select([pod for pod in self.pods if topic_id in read_pod_topics(pod)], None, REPLICAS_SELECTOR)
+            return select([pod for pod in self.pods if topic_id in read_pod_topics(pod)], None, REPLICAS_SELECTOR)
 
     async def list_jobs(self, namespace: str, selector: str) -> Sequence[Manifest]:
         """See `KubeClient`."""
         with self._read("list_jobs", fresh=False):
-            return _select([job for key, job in self._cached.children.items() if key[0] == "Job"], namespace, selector)
+            return select([job for key, job in self._cached.children.items() if key[0] == "Job"], namespace, selector)
 
     async def list_replica_sets(self, namespace: str, selector: str) -> Sequence[Manifest]:
         """See `KubeClient`."""
         with self._read("list_replica_sets", fresh=True):
-            return _select(self.replica_sets, namespace, selector)
+            return select(self.replica_sets, namespace, selector)
 
     async def list_endpoint_slices(self, namespace: str, service: str) -> Sequence[Manifest]:
         """See `KubeClient`."""
         with self._read("list_endpoint_slices", fresh=True):
-            return _select(self.endpoint_slices, namespace, f"kubernetes.io/service-name={service}")
+            return select(self.endpoint_slices, namespace, f"kubernetes.io/service-name={service}")
 
     async def annotate_pod(self, namespace: str, name: str, annotations: Mapping[str, str | None]) -> None:
         """See `KubeClient`."""
@@ -479,7 +479,7 @@ class FakeKube:
         return _Interfered(self.interfere, name)
 
 
-def _select(objects: Sequence[Manifest], namespace: str | None, selector: str) -> list[Manifest]:
+def select(objects: Sequence[Manifest], namespace: str | None, selector: str) -> list[Manifest]:
     wanted = dict(part.split("=") for part in selector.split(","))
     return [
         _copy(item)

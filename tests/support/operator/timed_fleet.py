@@ -3,15 +3,32 @@
 A store gets a pass only if one of its objects changes, if its last pass has asked for one, or if another pass wakes it.
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 from datetime import timedelta
 
+from sharedlogkv.api.names import STORE_LABEL
 from sharedlogkv_operator.core.children.manifests import compute_digest
 from sharedlogkv_operator.core.children.upgrade import TRIAL_LABEL, read_image, read_label
+from tests.support.operator.fakes import FakeKube, select
 from tests.support.operator.upgraded_fleet import UpgradedFleet
 
 BACK_OFF_SECONDS = 30
 READS = ("get_resource", "get_child", "list_pods")
+
+
+class _IndexedKube(FakeKube):
+    """Finds a store's pods without a search through all pods. The index lasts until the list of pods is replaced."""
+
+    _indexed = None
+
+    async def list_pods(self, namespace, selector, *, fresh=False):
+        if self._indexed is not self.pods:
+            self._indexed, self._by_store = self.pods, defaultdict(list)
+            for pod in self.pods:
+                self._by_store[pod["metadata"]["labels"][STORE_LABEL]].append(pod)
+        store = dict(term.split("=") for term in selector.split(","))[STORE_LABEL]
+        with self._read("list_pods", fresh=fresh):
+            return select(self._by_store[store], namespace, selector)
 
 
 class TimedFleet(UpgradedFleet):
@@ -19,6 +36,8 @@ class TimedFleet(UpgradedFleet):
 
     def __init__(self):
         super().__init__()
+        self.kube = _IndexedKube()
+        self.kafka.calls, self.reconciler = self.kube.calls, self.build_reconciler()
         self.rollout_seconds = {}  # by store; the default is 60
         self.on_start = lambda name: None
         self.work = Counter()  # passes, and read objects
@@ -110,6 +129,15 @@ class TimedFleet(UpgradedFleet):
         for condition in self.kube.children["Deployment", "demo", name]["status"]["conditions"]:
             condition["lastUpdateTime"] = self.now.isoformat()
         self.enqueued.append(f"demo/{name}")
+
+
+async def measure_upgrade(count):
+    """Upgrade this many stores by default settings. Return the seconds, and the passes and reads of each store."""
+    fleet = await TimedFleet.create_stores(count)
+    fleet.restart_operator(replica_image="image:2")
+    seconds = await fleet.advance(86400)
+    assert (fleet.list_upgraded(), fleet.list_trials()) == (fleet.names, [])
+    return seconds, {name: total / count for name, total in fleet.work.items()}
 
 
 def _take_due(times, now):

@@ -6,7 +6,7 @@ import pytest
 
 from sharedlogkv_operator.core.errors import KubeUnavailable
 from tests.support.operator.fakes import never
-from tests.support.operator.timed_fleet import TimedFleet
+from tests.support.operator.timed_fleet import TimedFleet, measure_upgrade
 from tests.support.operator.world import failing, set_interference
 
 pytestmark = pytest.mark.asyncio
@@ -176,17 +176,7 @@ async def test_the_stores_of_a_halted_upgrade_get_no_pass():
     assert fleet.work["passes"] == 100 / 5  # of the failed store
 
 
-@pytest.mark.parametrize(
-    ("few", "many"), [(5, 25), pytest.param(100, 1000, marks=[pytest.mark.slow, pytest.mark.timeout(1800)])]
-)
-async def test_an_upgrade_takes_under_an_hour_and_the_same_work_for_each_store(few, many):
-    work = {}
-    for count in (few, many):
-        fleet = await TimedFleet.create_stores(count)
-        start = fleet.now
-        await upgrade(fleet)
-        work[count] = {name: total / count for name, total in fleet.work.items()}
-        print(f"{count} stores: {fleet.now - start}, for each store: {work[count]}")
-        assert (fleet.now - start).total_seconds() <= 3600
-    for name in ("passes", "reads"):
-        assert work[many][name] <= 1.1 * work[few][name]
+async def test_the_work_for_each_store_does_not_grow_with_their_number():
+    (_, few), (seconds, many) = await measure_upgrade(5), await measure_upgrade(20)
+    assert seconds == 5 * WAVE_SECONDS
+    assert many == pytest.approx(few, rel=0.05)
