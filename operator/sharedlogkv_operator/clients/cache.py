@@ -205,12 +205,19 @@ class Cache:
         return [each for each in objects if labels.items() <= parse_metadata(each).labels.items()]
 
     @contextmanager
-    def writing(self, key: ObjectKey) -> Iterator[None]:
-        """Invalidate the object after a write. A failed or cancelled write counts too, because it may have happened."""
+    def writing(self, key: ObjectKey) -> Iterator[list[JsonObject]]:
+        """Invalidate the object after a write. A failed or cancelled write counts too, because it may have happened.
+
+        If the caller adds the response to the yielded list, the index is believed again once it has that version.
+        """
+        responses: list[JsonObject] = []
         try:
-            yield
+            yield responses
         finally:
+            earlier = self._min_versions.get(key, 0)
             self.invalidate(key)
+            if responses and isinstance(earlier, int) and key in self._min_versions:
+                self._min_versions[key] = max(earlier, int(parse_metadata(responses[0]).resource_version))
 
     def invalidate(self, key: ObjectKey) -> None:
         """Make the next `get` of the object ask the API server."""

@@ -560,8 +560,9 @@ class ApiServer(KubeClient):
         self, key: ObjectKey, content_type: str, body: object, subresource: str = "", **query: str
     ) -> JsonObject:
         path, query = build_path(*key) + subresource, {"fieldManager": constants.FIELD_MANAGER, **query}
-        with self._cache.writing(key):
-            return await self._session.request("PATCH", path, query=query, body=body, content_type=content_type)
+        with self._cache.writing(key) as responses:
+            responses += [await self._session.request("PATCH", path, query=query, body=body, content_type=content_type)]
+        return responses[0]
 
     async def _patch_store(
         self, identity: Identity, content_type: str, body: object, subresource: str = ""

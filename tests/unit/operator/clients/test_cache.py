@@ -86,6 +86,28 @@ async def test_reads_show_a_write_before_the_index_does(old: int | None, new: in
     assert cluster.requests == []
 
 
+@pytest.mark.parametrize("is_indexed", [False, True])
+async def test_the_response_to_a_write_saves_the_request_once_the_index_has_its_version(is_indexed: bool) -> None:
+    cluster = Cluster()
+    with cluster.cache.writing(STORE) as responses:
+        cluster.version = 10
+        responses.append(build_store(10))
+    if is_indexed:
+        cluster.sync()
+    assert await cluster.get() == build_store(10)
+    assert cluster.requests == ([] if is_indexed else [STORE])
+
+
+async def test_the_response_to_a_write_does_not_hide_a_later_write_without_one() -> None:
+    cluster = Cluster()
+    with cluster.cache.writing(STORE) as responses:
+        cluster.version = 10
+        cluster.sync()
+        cluster.write(11)
+        responses.append(build_store(10))
+    assert await cluster.get() == build_store(11)
+
+
 async def test_reads_show_a_write_that_lost_its_response() -> None:
     cluster = Cluster()
     with contextlib.suppress(KubeUnavailable), cluster.cache.writing(STORE):
