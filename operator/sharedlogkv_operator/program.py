@@ -5,6 +5,7 @@ import sys
 from collections.abc import Mapping, Sequence
 
 from sharedlogkv.json_logs import configure_logging
+from sharedlogkv.open_files import raise_file_limit
 from sharedlogkv_operator import app
 from sharedlogkv_operator.config import find_unknown_variables, parse_config
 from sharedlogkv_operator.core.errors import ConfigError
@@ -20,6 +21,7 @@ def run(arguments: Sequence[str], environment: Mapping[str, str]) -> int:
         configure_logging(config.log_level, quiet=CHATTY_LOGGERS)
         if unknown := find_unknown_variables(environment):
             log.warning("unknown environment variables are ignored", variables=unknown)
+        raise_file_limit()
         asyncio.run(app.run(config))
     except ConfigError as error:
         print(f"sharedlogkv-operator: {error}", file=sys.stderr)

@@ -4,11 +4,9 @@ With the first argument `check-kafka`, it runs that command instead.
 """
 
 import asyncio
-import contextlib
 import gc
 import importlib
 import logging
-import resource
 import signal
 import sys
 from collections.abc import Callable, Coroutine, Mapping, Sequence
@@ -17,6 +15,7 @@ from typing import Final
 import uvloop
 
 from sharedlogkv.json_logs import configure_logging
+from sharedlogkv.open_files import raise_file_limit
 from sharedlogkv_replica import legacy
 from sharedlogkv_replica.app import App
 from sharedlogkv_replica.config import Config, find_unknown_variables, parse_config
@@ -30,7 +29,6 @@ progress are ten thousand objects. With Python's default of 700, the collector w
 garbage."""
 
 _READY_POLL_SECONDS: Final = 0.5
-_MACOS_OPEN_FILES: Final = 10_240  # its hard limit is infinite, but it may refuse a soft limit above OPEN_MAX
 
 
 def run(arguments: Sequence[str], environment: Mapping[str, str]) -> int:
@@ -93,19 +91,10 @@ async def _import_when_ready(app: App, names: Sequence[str]) -> None:
 
 def run_event_loop(main: Coroutine[None, None, None], *, on_signal: Callable[[], None]) -> None:
     """Run `main` in a process that is tuned for a replica. Call `on_signal` for each SIGTERM and SIGINT."""
-    _raise_file_limit()
+    raise_file_limit()
     gc.freeze()  # so the collection before a replay skips the modules
     gc.set_threshold(GARBAGE_OBJECTS, 20, 20)
     uvloop.run(_handle_signals(main, on_signal))
-
-
-def _raise_file_limit() -> None:
-    """Allow as many open files as possible. Each connection is one, and many systems start programs with 1,024."""
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    for limit in (hard, max(soft, _MACOS_OPEN_FILES)):
-        with contextlib.suppress(OSError, ValueError):
-            resource.setrlimit(resource.RLIMIT_NOFILE, (limit, hard))
-            return
 
 
 async def _handle_signals(main: Coroutine[None, None, None], on_signal: Callable[[], None]) -> None:

@@ -2,9 +2,8 @@
 
 import asyncio
 import ssl
-import time
+import weakref
 from collections.abc import Mapping
-from functools import lru_cache
 from http import HTTPStatus
 from typing import Final, Protocol
 
@@ -21,11 +20,14 @@ from sharedlogkv_operator.core.errors import ReplicaUnreachable
 REQUEST_SECONDS: Final = 2.0
 DOCUMENT_LIMIT_BYTES: Final = 64 * 1024
 
-CONNECTIONS_LIMIT: Final = 64
-"""Limits the concurrent requests, and the replicas with an idle connection, so that the memory stays bounded."""
+REQUESTS_LIMIT: Final = 64
+"""Further requests wait, and their timeout begins afterwards."""
 
 KEEP_ALIVE_SECONDS: Final = 20.0
-CONTEXTS_LIMIT: Final = 512
+"""A connection serves the next check too. It takes about 70 kB, but a handshake costs as much as ten requests."""
+
+_contexts: weakref.WeakValueDictionary[str, ssl.SSLContext] = weakref.WeakValueDictionary()
+"""The contexts of the open connections, by their CAs. aiohttp reuses a connection only for the same context."""
 
 
 class ReplicaClient(Protocol):
@@ -84,19 +86,19 @@ class HttpReplicaClient:
     """A `ReplicaClient` over HTTPS. It sends a token only to a replica with a certificate of the token's store."""
 
     def __init__(self, *, port: int = names.ADMIN_PORT, request_seconds: float = REQUEST_SECONDS) -> None:
-        """Create the sessions. This needs a running event loop.
+        """Create the session. This needs a running event loop.
 
         Args:
             port: the replicas' admin port.
             request_seconds: timeout of each request.
         """
         self._port = port
-        self._slots = asyncio.Semaphore(CONNECTIONS_LIMIT)
-        self._kept_until: dict[str, float] = {}  # by IP address
-        # aiohttp can't limit idle connections, so further replicas use a session that keeps none.
-        timeout = aiohttp.ClientTimeout(total=request_seconds)
-        self._keeping = _build_session(aiohttp.TCPConnector(keepalive_timeout=KEEP_ALIVE_SECONDS), timeout)
-        self._closing = _build_session(aiohttp.TCPConnector(force_close=True), timeout)
+        self._slots = asyncio.Semaphore(REQUESTS_LIMIT)
+        self._session = aiohttp.ClientSession(
+            connector=aiohttp.TCPConnector(keepalive_timeout=KEEP_ALIVE_SECONDS),
+            timeout=aiohttp.ClientTimeout(total=request_seconds),
+            trust_env=False,  # Ignore HTTPS_PROXY, because the pods are inside the cluster.
+        )
 
     async def read_status(self, ip: str, login: ReplicaLogin) -> ReplicaStatus:
         """See `ReplicaClient`."""
@@ -133,8 +135,7 @@ class HttpReplicaClient:
 
     async def close(self) -> None:
         """Close the connections."""
-        await self._keeping.close()
-        await self._closing.close()
+        await self._session.close()
 
     async def _command(
         self, ip: str, login: ReplicaLogin, path: str, query: Mapping[str, str], *, recipient: str
@@ -152,7 +153,7 @@ class HttpReplicaClient:
         host = f"[{ip}]" if ":" in ip else ip
         async with (
             self._slots,
-            self._choose_session(ip).request(
+            self._session.request(
                 method,
                 f"https://{host}:{self._port}{path}",
                 params=query,
@@ -163,14 +164,6 @@ class HttpReplicaClient:
             ) as response,
         ):
             return response.status, await _read_body(response)
-
-    def _choose_session(self, ip: str) -> aiohttp.ClientSession:
-        now = time.monotonic()
-        self._kept_until = {kept: until for kept, until in self._kept_until.items() if until > now}
-        if ip not in self._kept_until and len(self._kept_until) >= CONNECTIONS_LIMIT:
-            return self._closing
-        self._kept_until[ip] = now + KEEP_ALIVE_SECONDS
-        return self._keeping
 
 
 def build_move_query(move: Move) -> dict[str, str]:
@@ -184,17 +177,13 @@ def build_move_query(move: Move) -> dict[str, str]:
     }
 
 
-def _build_session(connector: aiohttp.TCPConnector, timeout: aiohttp.ClientTimeout) -> aiohttp.ClientSession:
-    # Ignore HTTPS_PROXY, because the pods are inside the cluster.
-    return aiohttp.ClientSession(connector=connector, timeout=timeout, trust_env=False)
-
-
-@lru_cache(CONTEXTS_LIMIT)
 def _build_context(ca_bundle: str) -> ssl.SSLContext:
     """Return a context that trusts only these CAs."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    set_verification_rule(context)
-    context.load_verify_locations(cadata=ca_bundle)
+    if (context := _contexts.get(ca_bundle)) is None:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        set_verification_rule(context)
+        context.load_verify_locations(cadata=ca_bundle)
+        _contexts[ca_bundle] = context
     return context
 
 

@@ -15,11 +15,14 @@ from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
 from sharedlogkv.api.status import Leader, LogStatus, ReplicaStatus
-from sharedlogkv_operator.clients.replicas import HttpReplicaClient
+from sharedlogkv_operator.clients.replicas import KEEP_ALIVE_SECONDS, HttpReplicaClient
+from sharedlogkv_operator.config import Config
 from sharedlogkv_operator.core.access.store_secrets import ReplicaLogin
 from sharedlogkv_operator.core.errors import ReplicaUnreachable
 from sharedlogkv_operator.core.model.backup_status import RestoreState, RestoreStatus, merge_reports
 from sharedlogkv_operator.core.model.leader import Leadership, find_leadership
+from sharedlogkv_operator.manager.workers import RESYNC_JITTER
+from sharedlogkv_replica.app import ADMIN_LIMITS
 from tests.support.certificates import create_authority, issue
 from tests.support.operator.statuses import parse_replica_status
 
@@ -246,14 +249,16 @@ async def test_a_token_is_not_sent_to_the_replica_of_another_store(other: Replic
 
 
 @pytest.mark.asyncio
-@pytest.mark.parametrize(("limit", "connections"), [(2, 1), (1, 2)])
-async def test_connections_stay_open_only_up_to_the_limit(
-    monkeypatch: pytest.MonkeyPatch, limit: int, connections: int
-) -> None:
-    monkeypatch.setattr("sharedlogkv_operator.clients.replicas.CONNECTIONS_LIMIT", limit)
+async def test_a_connection_serves_later_requests_also_after_those_to_a_thousand_other_stores() -> None:
     async with recording() as (client, requests):
-        with pytest.raises(ReplicaUnreachable):
-            await client.read_status("127.0.0.2", LOGIN)
-        for _ in range(2):
-            await client.take_over("127.0.0.1", LOGIN, store_id="s")
-    assert len({connection for connection, _ in requests}) == connections
+        await client.take_over("127.0.0.1", LOGIN, store_id="s")
+        for number in range(1000):
+            with pytest.raises(ReplicaUnreachable):
+                await client.read_status("127.0.0.2", replace(LOGIN, ca_bundle=f"{LOGIN.ca_bundle}\n# {number}"))
+        await client.take_over("127.0.0.1", LOGIN, store_id="s")
+    assert len({connection for connection, _ in requests}) == 1
+
+
+def test_a_connection_outlasts_the_default_interval_and_the_operator_ends_it_first() -> None:
+    longest_interval = Config("image").resync_seconds * (1 + RESYNC_JITTER)
+    assert longest_interval < KEEP_ALIVE_SECONDS < ADMIN_LIMITS.idle_timeout_seconds
