@@ -2,7 +2,7 @@
 
 import copy
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cache
 from typing import get_args
 
@@ -12,11 +12,10 @@ from msgspec import Struct, structs
 from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.access.access_file import Issuer, build_access_file
 from sharedlogkv_operator.core.backup.job_manifests import build_cron_job, build_restore_job
-from sharedlogkv_operator.core.children import manifests
-from sharedlogkv_operator.core.children.upgrade import Turn, add_upgrade_labels, has_new_pod_settings
+from sharedlogkv_operator.core.children import manifests, upgrade
 from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.outcome import Outcome
-from sharedlogkv_operator.core.model.replica_settings import SETTINGS
+from sharedlogkv_operator.core.model.replica_settings import SETTINGS, Setting
 from sharedlogkv_operator.core.model.resource import FORMS, Resource, Spec, parse_partial_resource
 from sharedlogkv_operator.core.status.status import KEPT_FIELDS, build_status
 from sharedlogkv_operator.core.topic.topic import build_topic_config
@@ -37,13 +36,14 @@ USED_ELSEWHERE = {
 }
 """The fields that `build_outputs` does not show, because only a step of a pass uses them."""
 
-OLDER_THAN_FEATURES = {
+WITHOUT_FEATURE = {
     "topic.declaredConfig",
     "maxBytes",
     "history.retentionSeconds",
     "history.recordUsers",
     "console.enabled",
 }
+"""The settings that are older than the features, or whose variable every release reads."""
 
 WITH_ONE_SPELLING = {"PreferSameZone"}
 """New words of enums. Each further spelling is one more that an admission policy can miss."""
@@ -128,6 +128,12 @@ def edit(path: str) -> Edit:
     return Edit(old, new, build_outputs(old), build_outputs(new))
 
 
+def is_new_pod_setting(change: Edit) -> bool:
+    """Return True if a store that waits for an upgrade would get new pods for this edit."""
+    live = upgrade.add_upgrade_labels(change.old, change.before["deployment"], {}, upgrade.Turn.NOT_NEEDED, now=START)
+    return upgrade.has_new_pod_settings(change.new, change.after["deployment"], live)
+
+
 def test_the_structs_have_the_fields_of_the_crd() -> None:
     def compare(struct: type[Struct], schema: Schema) -> None:
         fields = {field.encode_name: field.type for field in structs.fields(struct)}
@@ -159,7 +165,8 @@ def test_each_duration_and_size_may_be_text() -> None:
         assert f"spec.{path}" in FORMS, f"give spec.{path} the type Seconds or Bytes"
         is_text = "pattern" in FIELDS[path] and "type" not in FIELDS[path]
         assert is_text, f"in the CRD, make spec.{path} an int-or-string with the pattern *duration or *size"
-    assert FORMS.keys() <= {f"spec.{path}" for path in FIELDS}
+    unknown = FORMS.keys() - {f"spec.{path}" for path in FIELDS}
+    assert not unknown, f"add {unknown} to the CRD"
 
 
 def test_each_field_has_an_effect() -> None:
@@ -171,11 +178,24 @@ def test_no_edit_of_the_pod_template_is_taken_for_an_upgrade() -> None:
     for path in LEAVES:
         before, after = edit(path).before["deployment"], edit(path).after["deployment"]
         if before["spec"]["template"] != after["spec"]["template"]:
-            live = add_upgrade_labels(edit(path).old, before, {}, Turn.NOT_NEEDED, now=START)
-            assert has_new_pod_settings(edit(path).new, after, live), (
+            assert is_new_pod_setting(edit(path)), (
                 f"a store that waits for an upgrade would ignore spec.{path}: pass it on with a row of SETTINGS, "
                 f"or move it out of NON_POD_FIELDS"
             )
+
+
+def test_a_row_makes_any_field_a_setting_of_the_pods(monkeypatch: pytest.MonkeyPatch) -> None:
+    change = edit("service.moveClients")
+    assert not is_new_pod_setting(change)
+    monkeypatch.setattr(upgrade, "SETTINGS", (*SETTINGS, Setting("service.moveClients", "SLKV_REPLICA_MOVE", None)))
+    assert is_new_pod_setting(change)
+
+
+def test_the_digest_of_the_settings_is_that_of_earlier_releases() -> None:
+    spec = {"maxBytes": "1Gi", "service": {"type": "NodePort"}, "access": {"defaultQuotaBytes": 7}}
+    resource = replace(build_resource(), raw={"spec": spec})
+    labelled = upgrade.add_upgrade_labels(resource, {}, {}, upgrade.Turn.NOT_NEEDED, now=START)
+    assert upgrade.read_label(labelled, upgrade.SETTINGS_LABEL) == "23b9730ac556b81e"
 
 
 def test_no_edit_of_the_cron_job_is_taken_for_an_upgrade() -> None:
@@ -187,8 +207,9 @@ def test_no_edit_of_the_cron_job_is_taken_for_an_upgrade() -> None:
 @pytest.mark.parametrize("setting", SETTINGS, ids=lambda setting: setting.field)
 def test_each_setting_has_a_field_and_a_feature(setting) -> None:
     assert setting.field.replace("[]", "") in FIELDS, f"add spec.{setting.field} to the CRD, or correct its row"
-    if setting.field not in OLDER_THAN_FEATURES:
-        assert setting.feature is not None, f"add a Feature for spec.{setting.field}, because older images ignore it"
+    assert setting.feature is not None or setting.field in WITHOUT_FEATURE, (
+        f"give the row of spec.{setting.field} a Feature; if all releases read it, add it to WITHOUT_FEATURE"
+    )
 
 
 @pytest.mark.asyncio

@@ -40,7 +40,7 @@ class Setting:
     Attributes:
         field: the path in the spec. `[]` stands for each item of a list.
         variable: None if the replicas read the field in their access file.
-        feature: None only for a setting that is older than the features.
+        feature: None if the setting is older than the features, or if every release reads its variable.
         scope: the replicas that get the variable.
         format: returns the variable's text for the field's canonical value.
         neutral: a value that needs no feature, because every release behaves so.

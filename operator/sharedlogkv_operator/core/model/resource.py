@@ -28,7 +28,7 @@ from sharedlogkv_operator.core.model.zones import has_topology_mode
 
 T = TypeVar("T")
 
-# The access file gets these objects with all their members, including those of a newer CRD.
+# These objects stay raw, so the access file also gets the members of a newer CRD.
 Limits = Annotated[JsonObject, parsed_by(parse_size, "readBytesPerSecond", "writeBytesPerSecond")]
 Rule = Annotated[JsonObject, parsed_by(lambda text: parse_word(text, ("read", "write", "admin", "monitor")), "actions")]
 
