@@ -130,8 +130,10 @@ class UpgradeGate:
         Raises:
             KubeUnavailable, KubeRefused: the stores can't be read.
         """
-        await self._read(resource)
-        return (await self._read_fleet()).halt if self._fleet.takes_part(resource.identity.key) else None
+        key = resource.identity.key
+        if self._fleet.takes_part(key) or key not in self._fleet.stores:
+            await self._read(resource)
+        return (await self._read_fleet()).halt if self._fleet.takes_part(key) else None
 
     async def add_halt(self, resource: PartialResource, outcome: Outcome) -> Outcome:
         """Set or clear the condition `UpgradeHalted`. It stays as it is while the stores can't be read."""
@@ -147,7 +149,7 @@ class UpgradeGate:
             with suppress(KubeRefused, KubeUnavailable):
                 await self._read(resource, by_type)
         view = self._fleet.stores.get(resource.identity.key)
-        if view is None or not view.trial.is_blocking:
+        if view is None or view.trial.state is TrialState.NONE:  # A finished trial needs a pass that removes it.
             return outcome
         return replace(outcome, requeue_seconds=min(outcome.requeue_seconds or SOON_SECONDS, SOON_SECONDS))
 
