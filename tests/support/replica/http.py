@@ -124,7 +124,8 @@ class Client:
 
     async def reply(self, *, method: str = "GET") -> Reply:
         """Reads the next final answer."""
-        return await asyncio.wait_for(read_reply(self.reader, method=method), HANG_SECONDS)
+        async with asyncio.timeout(HANG_SECONDS):  # Before Python 3.12, `wait_for` can swallow a cancellation.
+            return await read_reply(self.reader, method=method)
 
     async def ask(self, method: str, target: str, *, body: bytes | None = None, **headers: str) -> Reply:
         """Sends one request and reads its answer; a header `Some-Name` is given as `some_name`."""
