@@ -10,6 +10,7 @@ from confluent_kafka.admin import AdminClient
 from tests.bench.errors import BenchError
 from tests.bench.operator.process import Operator
 from tests.support.cluster.kubernetes import KubeApi, Manifest, build_store, condition, unique
+from tests.support.eventually import eventually
 
 NAMESPACE: Final = "fleet"
 REPLICAS: Final = 3
@@ -137,12 +138,15 @@ async def wait_for(is_reached: Callable[[], bool], operator: Operator, *, what: 
     Raises:
         BenchError: The operator has ended, or the state was not reached in time.
     """
-    deadline = time.monotonic() + _WAIT_SECONDS
-    while not is_reached():
+
+    def probe() -> bool:
         operator.check()
-        if time.monotonic() > deadline:
-            raise BenchError(f"not within {_WAIT_SECONDS} s: {what if isinstance(what, str) else what()}")
-        await asyncio.sleep(_EVERY_SECONDS)
+        return is_reached()
+
+    try:
+        await eventually(probe, timeout_seconds=_WAIT_SECONDS, every_seconds=_EVERY_SECONDS)
+    except AssertionError as error:
+        raise BenchError(f"not within {_WAIT_SECONDS} s: {what if isinstance(what, str) else what()}") from error
 
 
 async def _run_some_at_once(jobs: Iterable[Awaitable[object]]) -> None:

@@ -208,11 +208,14 @@ async def test_every_one_of_many_idle_connections_is_ended() -> None:
 async def test_blank_lines_do_not_keep_a_connection_open() -> None:
     async with serving(limits=SOON) as service:
         client = await service.connect()
-        deadline = clock.monotonic() + 10
-        while service.counters.open_connections or not service.counters.accepted_connections:
+
+        def is_closed() -> bool:
+            if service.counters.accepted_connections and not service.counters.open_connections:
+                return True
             client.writer.write(b"\r\n")
-            await asyncio.sleep(0.01)
-            assert clock.monotonic() < deadline
+            return False
+
+        await eventually(is_closed, timeout_seconds=10, every_seconds=0.01)
 
 
 @pytest.mark.idle_time

@@ -1,7 +1,6 @@
 """A real Kafka for tests: an administrator, producers of other programs, and the `LogSite` for the log's contract."""
 
 import asyncio
-import time
 import uuid
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
@@ -33,7 +32,6 @@ from sharedlogkv_replica.log.base import REV_HEADER, USER_HEADER
 from sharedlogkv_replica.log.kafka.encode import build_headers
 from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location
 from sharedlogkv_replica.log.kafka.topic_settings import format_topic_id
-from tests.support.eventually import eventually
 from tests.support.waiting import wait_until
 
 COMPACTED: Final = {
@@ -129,13 +127,14 @@ class KafkaCluster:
 
     def _partition(self, topic: str) -> Any:
         """Return the metadata of the topic's only partition. This works while a broker is dead or frozen."""
-        deadline = time.monotonic() + ANSWER_SECONDS
-        while True:
+
+        def ask() -> Any:
             try:
                 return self._admin.list_topics(topic, timeout=_METADATA_SECONDS).topics[topic].partitions[0]
-            except KafkaException:
-                if time.monotonic() > deadline:
-                    raise
+            except KafkaException as error:
+                raise ConnectionError(error) from error
+
+        return wait_until(ask, what=f"the metadata of {topic}", timeout_seconds=ANSWER_SECONDS, every_seconds=0)
 
     def broker_count(self) -> int:
         """Return the number of brokers."""
@@ -265,7 +264,7 @@ class KafkaCluster:
 
     @staticmethod
     def _wait(condition: Callable[[], bool], what: str) -> None:
-        asyncio.run(eventually(condition, timeout_seconds=ANSWER_SECONDS, what=what))
+        wait_until(condition, what=what, timeout_seconds=ANSWER_SECONDS, every_seconds=0.005)
 
     @staticmethod
     def _answer(future: "Future[Any]") -> Any:
