@@ -59,7 +59,7 @@ class ApiServer(Program):
         """Wait for `/readyz`, and for the watch cache of ConfigMaps, which `/readyz` does not include."""
 
         def is_ready():
-            self.require_alive()
+            self.require_running()
             return self._get("/readyz") and self._get("/api/v1/namespaces/default/configmaps?resourceVersion=0")
 
         wait_until(is_ready, what="the API server", timeout_seconds=600, every_seconds=0.05)

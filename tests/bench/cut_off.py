@@ -59,7 +59,7 @@ def _observe_cuts(site: Site, program: Sequence[str]) -> list[float]:
     with ExitStack() as stack:
         for replica in replicas:
             replica.start()
-            stack.callback(replica.end)
+            stack.callback(replica.kill)
         for replica in replicas:
             replica.await_ready()
         return [_observe_cut(replicas, prefix=f"cut-{number}-") for number in range(TIMES)]

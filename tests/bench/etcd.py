@@ -79,7 +79,7 @@ class Etcd(Program):
         begin = time.monotonic()
 
         def is_healthy() -> bool:
-            self.require_alive()
+            self.require_running()
             with ReplicaClient(self.host, self.port) as client:
                 return client.request("GET", "/health").status == 200
 

@@ -146,8 +146,8 @@ def _join(etcd: EtcdCluster, site: Site) -> float:
     with Etcd(site.folder / "peer-start", options, member=member, others=others) as new:
 
         def has_keys() -> bool:
-            new.require_alive()
-            return '"applied snapshot"' in new.read_log()
+            new.require_running()
+            return '"applied snapshot"' in new.read_output()
 
         wait_until(has_keys, what="etcd's snapshot", timeout_seconds=120, every_seconds=_POLL_SECONDS)
         seconds = time.monotonic() - began_at

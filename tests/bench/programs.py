@@ -11,10 +11,9 @@ import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from types import TracebackType
-from typing import Self
 
 from tests.bench.errors import BenchError
+from tests.support.server_process import ServerProcess
 from tests.support.waiting import wait_until
 
 _SERVER_PORTS = range(10_000, 32_768)  # below Linux's ephemeral ports
@@ -83,13 +82,15 @@ class Place:
 LOCAL = Place()
 
 
-class Program:
-    """A program that runs while the context lasts; its output goes to a file.
+class Program(ServerProcess):
+    """A measured program. At the end of the context, it is asked to stop.
 
     Args:
         name: Its name in messages.
-        command: Its command line.
+        program: The words that start it.
+        options: The words after them.
         log: The file for its output.
+        launcher: The words before the program.
         core: The processor that it must stay on; None for any.
         environ: Further variables.
     """
@@ -97,52 +98,36 @@ class Program:
     def __init__(
         self,
         name: str,
-        command: Sequence[str],
+        program: Sequence[str],
+        options: Sequence[str] = (),
         *,
         log: Path,
+        launcher: Sequence[str] = (),
         core: int | None = None,
         environ: Mapping[str, str] | None = None,
     ) -> None:
-        self.name = name
-        self._command = pinned(command, core)
-        self._log = log
-        self._environ = {**os.environ, **(environ or {})}
-        self._process: subprocess.Popen[bytes] | None = None
-
-    def __enter__(self) -> Self:
-        self.start()
-        return self
-
-    def start(self) -> None:
-        """Start or restart the program."""
-        with self._log.open("ab") as output:
-            self._process = subprocess.Popen(
-                self._command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=self._environ
-            )
+        variables = {**os.environ, **(environ or {})}
+        super().__init__(
+            options, program=program, launcher=pinned(launcher, core), output=log, environ=variables, name=name
+        )
 
     def pin(self, core: int) -> None:
         """Keep all threads of the running program on one processor."""
-        for thread in Path(f"/proc/{self._running().pid}/task").iterdir():
+        for thread in Path(f"/proc/{self.process.pid}/task").iterdir():
             with contextlib.suppress(ProcessLookupError):
                 os.sched_setaffinity(int(thread.name), {core})
 
-    def kill(self) -> None:
-        """Kill the program."""
-        process = self._running()
-        process.kill()
-        process.wait()
-
     def terminate(self) -> None:
         """Ask the program to stop, without waiting."""
-        self._running().terminate()
+        self.process.terminate()
 
     def freeze(self) -> None:
         """Stop the program with SIGSTOP. Its connections stay open, as if its node had vanished."""
-        self._running().send_signal(signal.SIGSTOP)
+        self.signal(signal.SIGSTOP)
 
     def thaw(self) -> None:
         """Let a frozen program continue."""
-        self._running().send_signal(signal.SIGCONT)
+        self.signal(signal.SIGCONT)
 
     def await_end(self) -> None:
         """Wait until the program has exited.
@@ -151,47 +136,31 @@ class Program:
             BenchError: It did not exit in time.
         """
         try:
-            self._running().wait(_STOP_SECONDS)
+            self.process.wait(_STOP_SECONDS)
         except subprocess.TimeoutExpired as error:
             raise BenchError(f"{self.name} did not end within {_STOP_SECONDS:g} s") from error
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def __exit__(self, *_: object) -> None:
         self.terminate()
         try:
             self.await_end()
         except BenchError:
             self.kill()
 
-    def _running(self) -> subprocess.Popen[bytes]:
-        assert self._process is not None, f"{self.name} was not started"
-        return self._process
-
     def await_port(self, port: int, *, timeout_seconds: float = 20.0) -> None:
-        """Wait until a loopback port accepts connections.
-
-        Raises:
-            BenchError: The program ended.
-        """
+        """Wait until a loopback port accepts connections."""
 
         def accepts() -> bool:
-            self.require_alive()
             with socket.create_connection(("127.0.0.1", port), timeout=1):
                 return True
 
-        wait_until(accepts, what=f"{self.name} at port {port}", timeout_seconds=timeout_seconds, every_seconds=0.01)
-
-    def require_alive(self) -> None:
-        """Raises BenchError, with the end of the output, if the program has ended."""
-        status = self._running().poll()
-        if status is not None:
-            said = self.read_log()[-2000:]
-            raise BenchError(f"{self.name} ended with status {status}:\n{said}")
+        self.wait_until(
+            accepts, what=f"{self.name} at port {port}", timeout_seconds=timeout_seconds, every_seconds=0.01
+        )
 
     def usage(self) -> Usage:
         """Return the resources that the program has used so far."""
-        pids = _family(self._running().pid)
+        pids = _family(self.process.pid)
         resident, of_files = map(sum, zip(*map(_read_memory_bytes, pids), strict=True))
         return Usage(sum(map(_cpu_seconds, pids)), resident, resident - of_files)
 
@@ -205,10 +174,6 @@ class Program:
 
         wait_until(is_idle, what=f"{self.name} to be idle", timeout_seconds=120)
         return self.usage()
-
-    def read_log(self) -> str:
-        """Return the program's output so far."""
-        return self._log.read_text(errors="replace")
 
     def cpu_seconds(self) -> float:
         """The processor time that it has used so far."""

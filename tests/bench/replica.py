@@ -37,15 +37,15 @@ class Replica(Program):
         program: Sequence[str] | None = None,
         place: Place = LOCAL,
     ) -> None:
-        self.program = program or site.program
         self.host = place.host
         self.port = free_port()
         self._admin_port = free_port()
-        command = [*place.launcher, *self.program, "--log", site.log_url(topic)]
-        command += ["--host", self.host, "--name", name, *(["--zone", place.zone] if place.zone else [])]
+        own = ["--log", site.log_url(topic), "--host", self.host, "--name", name]
+        own += ["--zone", place.zone] if place.zone else []
         ports = ["--http-port", str(self.port), "--admin-port", str(self._admin_port)]
         quick = ["--drain-seconds", "0", "--stop-seconds", "5"]
-        super().__init__(name, [*command, *ports, *quick, *options], log=site.folder / f"{name}.log", core=core)
+        options, log = [*own, *ports, *quick, *options], site.folder / f"{name}.log"
+        super().__init__(name, program or site.program, options, log=log, launcher=place.launcher, core=core)
 
     @property
     def url(self) -> str:
@@ -57,19 +57,15 @@ class Replica(Program):
         return ReplicaClient(self.host, self._admin_port, ADMIN)
 
     def await_ready(self, *, timeout_seconds: float = _READY_SECONDS, every_seconds: float = 0.01) -> float:
-        """Wait until the replica is Ready, and return the seconds waited, to within `every_seconds`.
-
-        Raises:
-            BenchError: The program ended.
-        """
+        """Wait until the replica is Ready, and return the seconds waited, to within `every_seconds`."""
         begin = time.monotonic()
 
         def ready() -> bool:
-            self.require_alive()
             with self.admin() as client:
                 return client.request("GET", "/readyz").status == 200
 
-        wait_until(ready, what=f"{self.name} to be Ready", timeout_seconds=timeout_seconds, every_seconds=every_seconds)
+        what = f"{self.name} to be Ready"
+        self.wait_until(ready, what=what, timeout_seconds=timeout_seconds, every_seconds=every_seconds)
         return time.monotonic() - begin
 
     def await_leading(self, *, timeout_seconds: float = _READY_SECONDS) -> None:

@@ -83,7 +83,7 @@ def _start(site: Site, topic: str, program: Sequence[str]) -> Start:
     with Replica(site, topic, name="start", program=program) as replica:
 
         def is_ready() -> bool:
-            replica.require_alive()
+            replica.require_running()
             sent = time.monotonic()
             with replica.admin() as client:
                 status = client.request("GET", "/readyz").status

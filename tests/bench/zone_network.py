@@ -76,14 +76,14 @@ def _delay_arrivals(zone: int, folder: Path) -> Iterator[None]:
     with Program("delay", command, log=folder / f"delay-{zone}.log") as delay:
 
         def is_ready() -> bool:
-            delay.require_alive()
-            return "ready" in delay.read_log()
+            delay.require_running()
+            return "ready" in delay.read_output()
 
         wait_until(is_ready, what="the queue of delayed packets", timeout_seconds=20)
         run(*iptables, "--append", *rule)
         try:
             yield
-            delay.require_alive()  # Without the program, packets pass at once.
+            delay.require_running()  # Without the program, packets pass at once.
         finally:
             run(*iptables, "--delete", *rule)
 

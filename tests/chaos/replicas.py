@@ -6,9 +6,7 @@ processes of all hosts.
 
 import itertools
 import json
-import os
 import signal
-import subprocess
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -20,6 +18,7 @@ from tests.chaos.http_client import ADMIN_PORT, HTTP_PORT
 from tests.chaos.topic_codec import PLAIN, TopicCodec
 from tests.chaos.wall_clock import WallClock
 from tests.support.replica.client import ReplicaClient
+from tests.support.server_process import ServerProcess
 from tests.support.waiting import DeadlinePassed, wait_until
 from tools.replica_program import replica_program
 from tools.testbed import layout
@@ -84,7 +83,7 @@ class Setting:
         return flags
 
 
-class Replica:
+class Replica(ServerProcess):
     """One replica, which may be started several times.
 
     Attributes:
@@ -96,15 +95,15 @@ class Replica:
     """
 
     def __init__(self, setting: Setting, number: int) -> None:
-        self.name = f"replica{number}"
-        self.host = layout.host_name(number)
+        self.host, name = layout.host_name(number), f"replica{number}"
+        there = (setting.testbed, "sh", "--host", self.host)
+        super().__init__(program=setting.program, launcher=there, output=setting.folder / f"{name}.log", name=name)
         self.address = layout.host_ip(number)
         self.clock = WallClock(setting.folder / f"{self.name}.clock")
         self.has_earlier_release = False
         self._setting = setting
         self._key_numbers = itertools.count(0, number)
         self._zone = layout.zone(number) if setting.has_zones else ""
-        self._process: subprocess.Popen[bytes] | None = None
         self._output_start = 0  # where the output of the present process begins, in bytes
 
     def start(self, *, launcher: Sequence[str] = ()) -> None:
@@ -116,24 +115,11 @@ class Replica:
         setting = self._setting
         variables = [f"{name}={value}" for name, value in self.clock.environment.items()]
         variables.append("PYTHONFAULTHANDLER=1")  # print all stacks on SIGABRT
-        there = [setting.testbed, "sh", "--host", self.host, *launcher, "env", *variables]
-        program = setting.earlier_program if self.has_earlier_release else setting.program
+        self.program = setting.earlier_program if self.has_earlier_release else setting.program
         keys = [f"--{name}={value}" for name, value in setting.codec.build_options(next(self._key_numbers)).items()]
-        environ = {name: value for name, value in os.environ.items() if not name.startswith("SLKV_REPLICA_")}
-        with self.output.open("ab") as output:
-            self._output_start = output.tell()
-            self._process = subprocess.Popen(
-                [*there, *program, *setting.flags(self.name, self.address), "--zone", self._zone, *keys],
-                stdin=subprocess.DEVNULL,
-                stdout=output,
-                stderr=output,
-                env=environ,
-            )
-
-    @property
-    def output(self) -> Path:
-        """File with the output of the replica."""
-        return self._setting.folder / f"{self.name}.log"
+        self._output_start = self.output.stat().st_size if self.output.exists() else 0
+        flags = [*setting.flags(self.name, self.address), "--zone", self._zone, *keys]
+        super().start(*flags, launcher=[*launcher, "env", *variables])
 
     def has_logged(self, message: str) -> bool:
         """Return whether the present process has logged a message."""
@@ -141,27 +127,20 @@ class Replica:
             output.seek(self._output_start)
             return f'"{message}"'.encode() in output.read()
 
-    @property
-    def runs(self) -> bool:
-        """True while the replica has a process. A stopped process (SIGSTOP) counts too."""
-        return self._process is not None and self._process.poll() is None
-
     def await_ready(self) -> None:
         """Return when the replica is Ready. On a timeout, send SIGABRT, so that the replica prints its thread stacks.
 
         Raises:
-            AssertionError: its process has ended, or it is not Ready in time.
+            ProcessEnded: its process has ended.
+            DeadlinePassed: it is not Ready in time.
         """
 
         def ready() -> bool:
-            if not self.runs:
-                end = "\n".join(self.output.read_text().splitlines()[-20:])
-                raise SystemError(f"{self.name} has ended:\n{end}")
             with ReplicaClient(self.address, ADMIN_PORT, timeout_seconds=2) as client:
                 return client.request("GET", "/readyz").status == 200
 
         try:
-            wait_until(ready, what=f"{self.name} to be Ready", timeout_seconds=_READY_SECONDS)
+            self.wait_until(ready, what=f"{self.name} to be Ready", timeout_seconds=_READY_SECONDS)
         except DeadlinePassed:
             self.signal(signal.SIGABRT)
             raise
@@ -241,17 +220,10 @@ class Replica:
         Raises:
             subprocess.TimeoutExpired: the process did not end.
         """
-        assert self._process is not None
         assert self.runs, f"{self.name} does not run"
-        self._process.send_signal(number)
+        super().signal(number)
         if number in (signal.SIGKILL, signal.SIGTERM, signal.SIGABRT):
-            self._process.wait(_STOP_SECONDS)
-
-    def end(self) -> None:
-        """Kill the replica if it runs."""
-        if self._process is not None and self.runs:
-            self._process.kill()
-            self._process.wait(_STOP_SECONDS)
+            self.process.wait(_STOP_SECONDS)
 
 
 def leaders(replicas: Sequence[Replica]) -> list[Replica]:

@@ -124,7 +124,7 @@ async def run(options: Options) -> Report:
     replicas = [Replica(setting, number) for number in range(1, REPLICAS + 2)]
     with ExitStack() as stack:
         for replica in replicas:
-            stack.callback(replica.end)
+            stack.callback(replica.kill)
         watch = stack.enter_context(LogWatch(options.bootstrap_servers, topic, setting.codec))
         recorder = stack.enter_context(Recorder(folder / "history.jsonl"))
         live, fresh = replicas[:REPLICAS], replicas[REPLICAS]
@@ -165,7 +165,7 @@ async def run(options: Options) -> Report:
         if options.compaction:
             await asyncio.to_thread(_check_compaction, scene, report)
         if options.recreation and options.write_mode is not WriteMode.READ_ONLY:
-            fresh.end()
+            fresh.kill()
             await recreate_the_log(scene, seed=options.seed)
     return report
 

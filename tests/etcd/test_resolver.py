@@ -4,7 +4,7 @@ import pytest
 
 from tests.etcd.support import programs, suites
 from tests.etcd.support.cluster import running_cluster
-from tests.support.replica.process import ENVIRONMENT
+from tests.support.server_process import ENVIRONMENT
 from tools.commands import run
 
 

@@ -5,7 +5,7 @@ import pytest
 from tests.etcd.support import programs, suites
 from tests.etcd.support.cluster import ROOT, running_cluster
 from tests.etcd.support.go_tests import judge
-from tests.support.replica.process import ENVIRONMENT
+from tests.support.server_process import ENVIRONMENT
 from tools.commands import run
 
 pytestmark = pytest.mark.timeout(600)

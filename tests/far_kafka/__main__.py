@@ -7,13 +7,11 @@ the leader is killed a few times. The pauses of the writes are only printed, bec
 import argparse
 import asyncio
 import itertools
-import json
 import random
 import secrets
 import statistics
 import sys
 import tempfile
-import threading
 import time
 from collections import defaultdict
 from collections.abc import Sequence
@@ -53,10 +51,7 @@ class Store:
         name = f"replica{next(self._numbers)}"
         flags = (*self._flags, f"--name={name}", "--peer-address=127.0.0.1", f"--peer-port={free_port()}")
         replica = await asyncio.to_thread(self._stack.enter_context, running(*flags, log=self._log))
-        printer = threading.Thread(target=_print_log, args=(name, replica))
-        printer.start()
-        self._stack.callback(printer.join)
-        self._stack.callback(replica.process.kill)
+        self._stack.callback(_print_log, name, replica)
         self.replicas.append(replica)
         await _write_once(replica)
 
@@ -83,7 +78,7 @@ class Store:
         return seconds
 
     def _count_claims(self) -> int:
-        return sum(line["message"] == "claiming the leadership" for each in self.replicas for line in each.lines)
+        return sum(len(replica.logged("claiming the leadership")) for replica in self.replicas)
 
     async def _write(self, index: int) -> None:
         for value in itertools.count(1):
@@ -110,9 +105,8 @@ class Store:
 
 
 def _print_log(name: str, replica: Running) -> None:
-    for line in replica.process.stdout or ():
-        replica.lines.append(json.loads(line))
-        print(f"{name} {line}", end="", file=sys.stderr)
+    for line in replica.read_output().splitlines():
+        print(name, line, file=sys.stderr)
 
 
 async def _ask(port: int, method: str, target: str, body: bytes | None = None) -> Reply:

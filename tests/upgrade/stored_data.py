@@ -9,7 +9,6 @@ import base64
 import json
 import os
 import secrets
-import subprocess
 import tempfile
 from contextlib import contextmanager
 from pathlib import Path
@@ -19,11 +18,10 @@ from tests.support.log.kafka import KafkaCluster
 from tests.support.replica.access import ADMIN
 from tests.support.replica.client import ReplicaClient, key_path
 from tests.support.replica.led_store import ADMIN_PORT, HTTP_PORT
-from tests.support.replica.process import ENVIRONMENT
+from tests.support.server_process import ServerProcess
 from tests.support.waiting import wait_until
 from tests.upgrade.releases import RELEASES
 from tools.environment import parse_kafka
-from tools.replica_program import replica_program
 
 SAMPLES = Path(__file__).with_name("samples")
 MODES = ("Leader", "Leaderless")
@@ -43,19 +41,14 @@ def started(log, mode, program=None, *, options=()):
     # The log lines of the releases differ, so they can't tell the ports. The replica gets an address of its own.
     host = "127." + ".".join(str(1 + secrets.randbelow(254)) for _ in range(3))
     common = ("--log", log, "--host", host, "--write-mode", mode, "--lease-seconds", "1", "--name", "replica")
-    command = ["setpriv", "--pdeathsig", "KILL", *(program or replica_program()), *common, *options]
 
     def read_status():
-        if process.poll() is not None:
-            raise SystemError(f"the replica has ended with status {process.returncode}")
+        replica.require_running()
         with ReplicaClient(host, ADMIN_PORT, ADMIN) as admin:
             return admin.request("GET", "/status").json()
 
-    with subprocess.Popen(command, env=ENVIRONMENT) as process:
-        try:
-            yield host, read_status
-        finally:
-            process.kill()
+    with ServerProcess([*common, *options], program=program) as replica:
+        yield host, read_status
 
 
 @contextmanager

@@ -62,7 +62,7 @@ async def run_losses(options: Options) -> Report:
     report = Report(folder)
     with ExitStack() as stack:
         for replica in replicas:
-            stack.callback(replica.end)
+            stack.callback(replica.kill)
             replica.start()
         await _Run(options, topic, setting.codec, replicas, report).carry_out()
     setting.codec.judge(report.facts, report.breaches)

@@ -75,7 +75,7 @@ async def stall_watchers(scene: Scene) -> str:
         finally:
             if limit.count_kills():
                 scene.breaches.append(f"{replica.name} was killed for lack of memory")
-            await asyncio.to_thread(replica.end)
+            await asyncio.to_thread(replica.kill)
     await scene.until_steady()
     return f"{replica.name} ended {ended:.0f} slow clients, and was not killed"
 

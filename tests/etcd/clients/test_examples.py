@@ -16,7 +16,7 @@ def test_the_examples_print_what_the_page_shows(tmp_path: Path) -> None:
     commands = [command for command, _ in examples]
     assert len(commands) >= 5
     with running_cluster(tmp_path, Server.REPLICA) as cluster:
-        log = cluster.members[0].log
+        log = cluster.members[0].output
         (started,) = wait_until(
             lambda: [json.loads(line) for line in log.read_text().splitlines() if '"replica started"' in line],
             what="the replica logs its ports",

@@ -4,7 +4,6 @@ import enum
 import hashlib
 import json
 import os
-import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
@@ -16,7 +15,7 @@ from tests.bench.programs import free_port
 from tests.etcd.support import programs
 from tests.etcd.support.health import wait_until_healthy
 from tests.support.certificates import client_context, create_authority, issue
-from tests.support.replica.process import ENVIRONMENT
+from tests.support.server_process import ENVIRONMENT, ServerProcess
 from tools.commands import run
 from tools.project import REPOSITORY
 from tools.replica_program import replica_program
@@ -66,48 +65,23 @@ class Tls:
         self.ca_file.with_name(f"{name}.key").write_text(certificate.key_pem)
 
 
-class MemberEnded(Exception):
-    """A member has ended during its start. The message has its output."""
+class Member(ServerProcess):
+    """One process of a cluster, with its client URL."""
 
-
-class Member:
-    """One process of a cluster.
-
-    Attributes:
-        url: its client URL.
-        log: the file with its output.
-    """
-
-    def __init__(self, command: Sequence[str], variables: Mapping[str, str], *, url: str, log: Path) -> None:
+    def __init__(
+        self, server: Server, options: Sequence[str], variables: Mapping[str, str], *, url: str, output: Path
+    ) -> None:
+        environ = {**ENVIRONMENT, **variables}
+        super().__init__(options, program=_program(server), output=output, environ=environ, name=output.stem)
         self.url = url
-        self.log = log
-        self._command = ["setpriv", "--pdeathsig", "KILL", *command]
-        self._environ = {**ENVIRONMENT, **variables}
-        self.start()
 
     @property
     def port(self) -> int:
         return int(self.url.rpartition(":")[2])
 
-    def start(self) -> None:
-        """Start the process, or start it again. Do not wait until it is healthy."""
-        with self.log.open("ab") as output:
-            self.process = subprocess.Popen(
-                self._command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=self._environ
-            )
-
-    def kill(self) -> None:
-        self.process.kill()
-        self.process.wait()
-
-    def require_running(self) -> None:
-        if self.process.poll() is not None:
-            raise MemberEnded(f"exit status {self.process.returncode}:\n{self.log.read_text()[-3000:]}")
-
     def admin_url(self) -> str:
         """Return the URL of a replica's admin port."""
-        lines = (json.loads(line) for line in self.log.read_text().splitlines() if '"replica started"' in line)
-        return f"http://127.0.0.1:{list(lines)[-1]['admin_port']}"
+        return f"http://127.0.0.1:{self.logged('replica started')[-1]['admin_port']}"
 
 
 @dataclass(frozen=True)
@@ -148,7 +122,7 @@ class Cluster:
 
     def leader(self) -> Member:
         """Return the running member that leads. Raises `AssertionError` if there is not exactly one."""
-        leaders = [member for member in self.members if member.process.poll() is None and self._leads(member)]
+        leaders = [member for member in self.members if member.runs and self._leads(member)]
         assert len(leaders) == 1, f"{len(leaders)} members lead"
         return leaders[0]
 
@@ -201,9 +175,9 @@ def running_cluster(
         members = []
         for name in peers:
             url = f"{'https' if tls else 'http'}://127.0.0.1:{ports.pop()}"
-            command = [*_program(server), f"--data-dir={folder / name}", *_addresses(name, url, peers), *flags]
-            members.append(Member(command, variables, url=url, log=folder / f"{name}.out"))
-            stack.callback(members[-1].kill)
+            options = [f"--data-dir={folder / name}", *_addresses(name, url, peers), *flags]
+            member = Member(server, options, variables, url=url, output=folder / f"{name}.out")
+            members.append(stack.enter_context(member))
         cluster = Cluster(server, members, files, users)
         cluster.wait_until_healthy()
         if users and server is Server.ETCD:

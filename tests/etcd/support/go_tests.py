@@ -23,7 +23,7 @@ from tests.etcd.support.cluster import Server, chosen_server, python_with_replic
 from tests.etcd.support.encryption import IS_ENCRYPTED
 from tests.etcd.support.left_out import left_out
 from tests.etcd.support.suites import ETCD_TESTS, Suite
-from tests.support.replica.process import ENVIRONMENT
+from tests.support.server_process import ENVIRONMENT
 from tools.commands import run
 from tools.project import REPOSITORY
 

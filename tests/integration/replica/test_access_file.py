@@ -12,7 +12,8 @@ from tests.support.certificates import mount_secret
 from tests.support.credentials import Credentials
 from tests.support.replica.access import ADMIN, build_user, token_of
 from tests.support.replica.client import ReplicaClient
-from tests.support.replica.process import ENVIRONMENT, Running, running
+from tests.support.replica.process import Running, running
+from tests.support.server_process import ENVIRONMENT
 from tests.support.waiting import wait_until
 from tools.replica_program import replica_program
 
@@ -72,8 +73,8 @@ def test_a_replaced_or_broken_file_under_load_affects_only_the_revoked_token(tmp
         assert [worker.result() for worker in allowed] == [None] * 4
         assert replica.get("/v1/kv/kept")[0] == replica.get("/status", admin=True)[0] == 401
         assert read_metric(replica, 'access_refusals_total{reason="invalid-credentials"}') == 1
-        replica.process.kill()
-        output = replica.process.communicate()[0]
+        replica.kill()
+        output = replica.read_output()
         assert '"logger": "audit"' in output
         assert "s3cret" not in output
 

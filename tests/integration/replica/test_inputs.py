@@ -1,7 +1,6 @@
 """A replica process with typed queries, with saved files, and with files that it can't use."""
 
 import json
-import subprocess
 from contextlib import closing
 from http.client import HTTPConnection
 
@@ -9,10 +8,10 @@ import pytest
 
 from sharedlogkv_replica.peers.handshake import read_secret
 from tests.support.certificates import create_authority, issue
-from tests.support.replica.process import ENVIRONMENT, leading, running
+from tests.support.replica.process import leading, running
 from tests.support.saved_forms import PEM_FORMS, SAVED_FORMS
+from tests.support.server_process import ServerProcess
 from tests.support.waiting import wait_until
-from tools.replica_program import replica_program
 
 
 @pytest.fixture(scope="module")
@@ -102,19 +101,13 @@ def test_an_unusable_kafka_file_is_named_and_the_replica_is_not_ready(tmp_path, 
         *(f"{name}={path}" for name, path in files.items()),
     ]
     output = tmp_path / "output"
-    with (
-        output.open("w") as file,
-        subprocess.Popen([*replica_program(), *options], env=ENVIRONMENT, stdout=file, stderr=file) as process,
-    ):
-        try:
-            wait_until(lambda: f"{files[flag]} is empty" in output.read_text(), what="the cause", timeout_seconds=30)
-            lines = [json.loads(line) for line in output.read_text().splitlines()]
-            port = next(line["admin_port"] for line in lines if "admin_port" in line)
-            with closing(HTTPConnection("127.0.0.1", port, timeout=30)) as connection:
-                connection.request("GET", "/readyz")
-                response = connection.getresponse()
-                assert (response.status, f"{files[flag]} is empty" in response.read().decode()) == (503, True)
-        finally:
-            process.kill()
+    with ServerProcess(options, output=output):
+        wait_until(lambda: f"{files[flag]} is empty" in output.read_text(), what="the cause", timeout_seconds=30)
+        lines = [json.loads(line) for line in output.read_text().splitlines()]
+        port = next(line["admin_port"] for line in lines if "admin_port" in line)
+        with closing(HTTPConnection("127.0.0.1", port, timeout=30)) as connection:
+            connection.request("GET", "/readyz")
+            response = connection.getresponse()
+            assert (response.status, f"{files[flag]} is empty" in response.read().decode()) == (503, True)
     assert "Traceback" not in output.read_text()
     assert output.read_text().count(f"{files[flag]} is empty") == 1

@@ -11,7 +11,8 @@ from collections.abc import Callable
 
 import pytest
 
-from tests.support.replica.process import ENVIRONMENT, running
+from tests.support.replica.process import running
+from tests.support.server_process import ENVIRONMENT
 from tests.support.waiting import HANG_SECONDS, wait_until
 from tools.replica_program import is_compiled, replica_program
 

@@ -4,10 +4,8 @@ The site remembers every secret that was issued and everything that the processe
 """
 
 import base64
-import json
 import os
 import secrets
-import subprocess
 import threading
 import time
 from collections.abc import Iterator, Mapping, Sequence
@@ -24,8 +22,7 @@ from tests.support.log.login_broker import SCRAM_PASSWORD, Listener, login_broke
 from tests.support.log.token_server import build_response, sign_token, token_server
 from tests.support.replica.client import ReplicaClient
 from tests.support.secret_search import find_secrets
-from tests.support.waiting import wait_until
-from tools.replica_program import replica_program
+from tests.support.server_process import ServerProcess
 from tools.testbed.cloud_metadata import SWITCHED_OFF
 
 DEADLINE_SECONDS: Final = 120.0
@@ -48,12 +45,8 @@ class LoginSettings:
     variables: Mapping[str, str] = field(default_factory=dict)
 
 
-@dataclass(frozen=True)
-class Program:
-    """A process, and the file of its standard output and error."""
-
-    process: "subprocess.Popen[bytes]"
-    output: Path
+class Program(ServerProcess):
+    """A process of `sharedlogkv-replica`."""
 
     def connect(self, host: str, port: str) -> ReplicaClient:
         """Return a client of a replica's `http_port` or `admin_port`, once the replica has started."""
@@ -61,13 +54,8 @@ class Program:
 
     @cached_property
     def _start_line(self) -> dict[str, Any]:
-        def find() -> dict[str, Any] | None:
-            text = self.output.read_text()
-            if self.process.poll() is not None:
-                raise RuntimeError(f"the replica has ended: {text[-2000:]}")
-            return next((json.loads(line) for line in text.split("\n")[:-1] if '"replica started"' in line), None)
-
-        return wait_until(find, what=f"the start of {self.output.stem}", timeout_seconds=DEADLINE_SECONDS)
+        what = f"the start of {self.name}"
+        return self.wait_until(lambda: self.logged("replica started"), what=what, timeout_seconds=DEADLINE_SECONDS)[0]
 
 
 class LoginSite:
@@ -150,15 +138,10 @@ class LoginSite:
         environment = {name: os.environ[name] for name in ("PATH", "PYTHONPATH") if name in os.environ}
         environment |= {"HOME": str(self.folder), "SLKV_REPLICA_LOG_LEVEL": "debug"}
         environment |= {**SWITCHED_OFF, **self.cloud.environment, **login.variables}
-        command = ["setpriv", "--pdeathsig", "KILL", *replica_program(), *words, *login.options]
         output = self.write(f"{name}.log", "")
-        with output.open("wb") as file, subprocess.Popen(command, stdout=file, stderr=file, env=environment) as process:
-            program = Program(process, output)
+        with Program([*words, *login.options], output=output, environ=environment, name=name) as program:
             self._programs.append(program)
-            try:
-                yield program
-            finally:
-                process.kill()
+            yield program
 
     def note_secret(self, secret: str) -> str:
         """Remember a secret that no service has issued, and return it."""

@@ -7,8 +7,6 @@ uses. So all replicas can use the same ports.
 import itertools
 import json
 import os
-import signal
-import subprocess
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
@@ -17,8 +15,8 @@ from typing import Any, Final
 
 from tests.support.replica.access import ADMIN, write_open_access_file
 from tests.support.replica.client import ReplicaClient, Reply
+from tests.support.server_process import ServerProcess
 from tests.support.waiting import wait_until
-from tools.replica_program import replica_program
 
 HTTP_PORT: Final = 8080
 ADMIN_PORT: Final = 9090
@@ -32,7 +30,7 @@ LONG_TIMEOUTS: Final = {"write-timeout-seconds": 10, "read-timeout-seconds": 10}
 READY_SECONDS: Final = 60.0
 
 
-class LedReplica:
+class LedReplica(ServerProcess):
     """One replica, which may be started several times.
 
     Attributes:
@@ -44,18 +42,16 @@ class LedReplica:
     """
 
     def __init__(self, number: int, *, store: int, log: str, folder: Path, secret: str, owner: str) -> None:
-        self.name = f"replica{number}"
+        super().__init__(name=f"replica{number}", output=folder / f"replica{number}.log")
         self.host = f"127.{os.getpid() >> 8 & 127 | 128}.{os.getpid() & 255}.{10 * store + number}"
         self.options: dict[str, object] = {}
         self.ca: str | None = None
-        self.program = replica_program()
-        self._folder = folder
         self._secret_file = folder / f"{self.name}.secret"
         self._secret_file.write_text(secret)
         self._access_file = write_open_access_file(folder / f"{self.name}.access.json")
         self._log = log
         self._owner = owner
-        self._process: subprocess.Popen[bytes] | None = None
+        self._is_started = False
 
     def start(self, *, lease_seconds: float = LEASE_SECONDS, write_seconds: float = WRITE_SECONDS) -> None:
         """Start the replica. `await_ready` returns when it serves."""
@@ -65,21 +61,8 @@ class LedReplica:
             "lease-seconds": lease_seconds, "write-timeout-seconds": write_seconds, "drain-seconds": 0,
             "owner": self._owner, "access-file": self._access_file, **self.options,
         }  # fmt: skip
-        flags = [word for name, value in options.items() for word in (f"--{name}", str(value))]
-        environ = {name: value for name, value in os.environ.items() if not name.startswith("SLKV_REPLICA_")}
-        with self._output.open("ab") as output:
-            # The replica ends when the tests are killed.
-            command = ["setpriv", "--pdeathsig", "KILL", *self.program, *flags]
-            self._process = subprocess.Popen(command, stdout=output, stderr=output, env=environ)
-
-    @property
-    def _output(self) -> Path:
-        return self._folder / f"{self.name}.log"
-
-    def logged(self, message: str) -> list[dict[str, Any]]:
-        """Return the replica's log messages with this text."""
-        lines = [json.loads(line) for line in self._output.read_text().splitlines() if line.startswith("{")]
-        return [line for line in lines if line["message"] == message]
+        super().start(*(word for name, value in options.items() for word in (f"--{name}", str(value))))
+        self._is_started = True
 
     @contextmanager
     def client(self, *, timeout_seconds: float = 15.0) -> Iterator[ReplicaClient]:
@@ -113,47 +96,18 @@ class LedReplica:
         return float(next(lines, f"{series}0").removeprefix(series))
 
     def await_ready(self) -> None:
-        """Return when the replica is Ready.
-
-        Raises:
-            AssertionError: it is not Ready in time.
-            SystemError: its process has ended.
-        """
-
-        def ready() -> bool:
-            assert self._process is not None
-            if self._process.poll() is not None:
-                end = "\n".join(self._output.read_text().splitlines()[-5:])
-                raise SystemError(f"{self.name} has ended:\n{end}")
-            return bool(self.status()["ready"])
-
-        wait_until(ready, what=f"{self.name} to be ready", timeout_seconds=READY_SECONDS)
-
-    def signal(self, number: signal.Signals) -> None:
-        """Send a signal to the replica."""
-        assert self._process is not None
-        self._process.send_signal(number)
+        """Return when the replica is Ready."""
+        self.wait_until(lambda: self.status()["ready"], what=f"{self.name} to be ready", timeout_seconds=READY_SECONDS)
 
     def kill(self) -> None:
         """Kill the replica if it runs."""
-        if self._process is not None:
-            self._process.kill()
-            self._process.wait()
-            self._process = None
+        super().kill()
+        self._is_started = False
 
     @property
     def runs(self) -> bool:
-        """True between `start` and `kill`."""
-        return self._process is not None
-
-    @contextmanager
-    def frozen(self) -> Iterator[None]:
-        """Suspend the replica until the end of the `with` block."""
-        self.signal(signal.SIGSTOP)
-        try:
-            yield
-        finally:
-            self.signal(signal.SIGCONT)
+        """True between `start` and `kill`. So the store does not overlook a replica that has crashed."""
+        return self._is_started
 
 
 class LedStore:

@@ -1,30 +1,38 @@
 """A single replica as a process on this machine."""
 
 import json
-import os
-import subprocess
-import threading
+import sys
+import tempfile
 import urllib.error
 import urllib.request
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from pathlib import Path
 from types import MappingProxyType
 
+from tests.support.server_process import END_WITH_PARENT, ENVIRONMENT, ServerProcess
 from tests.support.waiting import HANG_SECONDS, wait_until
-from tools.replica_program import replica_program
 
-ENVIRONMENT = {key: value for key, value in os.environ.items() if not key.startswith("SLKV_REPLICA_")}
+_REPLAY_ENDS = ("replay finished", "started from a peer")
 
 
-@dataclass(frozen=True)
-class Running:
-    """A replica on loopback."""
+class Running(ServerProcess):
+    """A replica on loopback.
 
-    process: "subprocess.Popen[str]"
-    http_port: int
-    admin_port: int
-    lines: list[dict[str, object]]
+    Attributes:
+        http_port: its data port.
+        admin_port: its admin port.
+        lines: its log up to the end of its replay.
+    """
+
+    def await_replay(self) -> None:
+        """Wait for the end of the replay, and set the attributes."""
+        end, *_ = self.wait_until(
+            lambda: self.logged(*_REPLAY_ENDS), what="the replay", timeout_seconds=HANG_SECONDS, every_seconds=0.01
+        )
+        lines, (started,) = self.read_log(), self.logged("replica started")
+        self.lines = lines[: lines.index(end) + 1]
+        self.http_port, self.admin_port = started["http_port"], started["admin_port"]
 
     def get(self, path: str, *, admin: bool = False) -> tuple[int, bytes]:
         """Return the status and the body of a GET on the data port or the admin port."""
@@ -45,24 +53,18 @@ def running(
     launcher: Sequence[str] = (),
 ) -> Iterator[Running]:
     """Start a replica, yield it after its replay, and kill it. `launcher` has words to put before its command."""
-    ports = ("--host", "127.0.0.1", "--http-port", "0", "--admin-port", "0")
-    command = ["setpriv", "--pdeathsig", "KILL", *launcher, *replica_program(), "--log", log, *ports, *options]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env={**ENVIRONMENT, **variables}) as process:
-        assert process.stdout is not None
-        lines: list[dict[str, object]] = []
-        deadline = threading.Timer(HANG_SECONDS, process.kill)
-        deadline.start()
+    words = ("--log", log, "--host", "127.0.0.1", "--http-port", "0", "--admin-port", "0", *options)
+    launcher, environ = (*END_WITH_PARENT, *launcher), {**ENVIRONMENT, **variables}
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        Running(words, launcher=launcher, output=Path(folder, "output"), environ=environ) as replica,
+    ):
         try:
-            while not lines or lines[-1]["message"] not in ("replay finished", "started from a peer"):
-                output = process.stdout.readline()
-                assert output, f"the replica ended, or its replay took more than {HANG_SECONDS} s: {lines[-3:]}"
-                lines.append(json.loads(output))
-            deadline.cancel()
-            started = next(line for line in lines if line["message"] == "replica started")
-            yield Running(process, int(str(started["http_port"])), int(str(started["admin_port"])), lines)
-        finally:
-            deadline.cancel()
-            process.kill()
+            replica.await_replay()
+            yield replica
+        except BaseException:
+            print(replica.read_output()[-3000:], file=sys.stderr)
+            raise
 
 
 @contextmanager

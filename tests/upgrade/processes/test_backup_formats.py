@@ -1,7 +1,6 @@
 """Backups pass between today and the last release without users from etcd's API."""
 
 import base64
-import subprocess
 from contextlib import contextmanager
 
 import pytest
@@ -12,7 +11,8 @@ from tests.support.backup_files import add_to_header
 from tests.support.replica.cli import build_environ
 from tests.support.replica.client import ReplicaClient
 from tests.support.replica.contents import fill, read_values
-from tests.support.replica.process import ENVIRONMENT, leading
+from tests.support.replica.process import leading
+from tests.support.server_process import ServerProcess
 from tests.upgrade.releases import RELEASE_0_2, RELEASE_0_3, RELEASE_0_4, for_each
 from tools.commands import CommandFailed, run
 
@@ -22,11 +22,8 @@ def serving(release):
     """Yield the URL of an empty store of the release."""
     port = free_port()
     options = "--log=memory:", "--write-mode=Leader", "--host=127.0.0.1", f"--http-port={port}", "--admin-port=0"
-    with subprocess.Popen([*release.replica_program(), *options], env=ENVIRONMENT) as process:
-        try:
-            yield f"http://127.0.0.1:{port}"
-        finally:
-            process.kill()
+    with ServerProcess(options, program=release.replica_program()):
+        yield f"http://127.0.0.1:{port}"
 
 
 @for_each([RELEASE_0_2], slow=[RELEASE_0_2])
