@@ -238,7 +238,7 @@ bench: ## Measure the figures of docs/performance.md, in about 30 minutes (ARGS=
 
 .PHONY: bench-operator
 bench-operator: export TESTBED_KAFKA_DEFAULTS = 1
-bench-operator: ## Measure the operator with up to 1,000 stores, in about 15 minutes (ARGS="--sizes 1,100")
+bench-operator: ## Measure the operator with up to 1,000 stores, in about 20 minutes (ARGS="--sizes 1,100")
 	@$(PIPELINE) bench-operator
 
 .PHONY: bench-autoscaling

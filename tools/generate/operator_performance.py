@@ -37,6 +37,7 @@ _LABELS: Final = {
     "restart_seconds": "restart until all stores had a pass, s",
     "restart_cpu_seconds": "CPU time of that restart, s",
     "passes": "passes in a minute at rest",
+    "completed_passes": "passes in that minute that need no early repetition",
     "failed_passes": "failed passes in that minute",
     "kafka_requests": "requests to Kafka in that minute",
     "kubernetes_requests": "requests to Kubernetes in that minute",
@@ -121,7 +122,7 @@ def _list_baseline_overloads(results: Document) -> Iterator[str]:
         subject = f"With {run['stores']:,} {run['state']} stores, {results['baseline']}"
         if _find_peak_mib(run) > _BASELINE_LIMIT_MIB:
             yield f"{subject} needs more than {_BASELINE_LIMIT_MIB} MiB."
-        if run["passes"] < _BASELINE_PASSES_PER_MINUTE * run["stores"]:
+        if run["completed_passes"] < _BASELINE_PASSES_PER_MINUTE * run["stores"]:
             yield f"{subject} does not keep its interval of 15 s."
 
 

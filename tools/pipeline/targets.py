@@ -250,7 +250,7 @@ TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
         builds.VENV,
         builds.TESTBED,
         *options.testbed("operator").around(
-            python("operator run", 1200, "tests.bench.operator", "run", *options.arguments)
+            python("operator run", 1800, "tests.bench.operator", "run", *options.arguments)
         ),
     ],
     "bench-autoscaling": lambda options: [

@@ -14,20 +14,23 @@ _MANAGER_OPTIONS: Final = (
     "kube-api-qps=500",  # with the default of 20, the pods of 1,000 stores take many minutes
     "kube-api-burst=500",
 )
+_FAULTS: Final = (
+    ("proc-pause", "kube-scheduler"),
+    ("proc-stop", _MANAGER),
+    *(("proc-option", _MANAGER, option) for option in _MANAGER_OPTIONS),
+    ("proc-env", "kube-apiserver", "GOGC=300"),  # its CPU time limits how fast the fleet grows
+    ("apiserver-stop",),
+    ("apiserver-start",),
+)
 
 
 def prepare_cluster(environment: Environment) -> None:
     """Install the CRD, set up the controllers, and stop the scheduler, which would call each pod unschedulable."""
     assert environment.testbed is not None
-    faults = [
-        ("proc-pause", "kube-scheduler"),
-        *(("proc-option", _MANAGER, option) for option in _MANAGER_OPTIONS),
-        ("proc-stop", _MANAGER),
-        ("proc-start", _MANAGER),
-    ]
+    for fault in _FAULTS:
+        run(environment.testbed, "fault", *fault, timeout_seconds=300)
     cluster = Cluster(environment)
     cluster.kubectl("apply", "--server-side", "--force-conflicts", "--filename", str(REPOSITORY / "crds"))
     cluster.kubectl("wait", "--for=condition=Established", "crd/sharedlogkvs.sharedlog.dev", "--timeout=30s")
     cluster.kubectl("get", "sharedlogkvs")  # It repeats its request until the API server has set up its cache.
-    for fault in faults:
-        run(environment.testbed, "fault", *fault)
+    run(environment.testbed, "fault", "proc-start", _MANAGER)  # Its garbage collector now finds the CRD at once.

@@ -27,6 +27,7 @@ _EDIT_PAUSE_SECONDS: Final = 0.4
 _RESTART_SECONDS: Final = 600
 _COUNTERS: Final = {
     "passes": "reconcile_total",
+    "completed_passes": 'reconcile_total{result="success"}',
     "failed_passes": "reconcile_errors_total",
     "kafka_requests": "kafka_requests_total",
     "kubernetes_requests": "kube_requests_total",
@@ -80,7 +81,7 @@ class Measurements:
 
         async def has_passed_all() -> bool:
             metrics = await self.operator.read_metrics()
-            completed = metrics.add_up('reconcile_total{result="success"}')
+            completed = metrics.add_up(_COUNTERS["completed_passes"])
             return metrics.add_up("leader") == 1 and min(metrics.count_stores(), completed) >= size
 
         await until(has_asked_all, what="a request to each store", timeout_seconds=_RESTART_SECONDS, every_seconds=0.1)

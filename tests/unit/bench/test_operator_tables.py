@@ -12,7 +12,8 @@ CONDITIONS = {"date": "2000-01-01", "machine": "2 cores", "versions": "Kafka 4"}
 
 
 def run(side, state, stores, **figures):
-    return {"side": side, "state": state, "stores": stores, "restart_peak_mib": 100, "passes": 4 * stores, **figures}
+    defaults = {"restart_peak_mib": 100, "completed_passes": 4 * stores}
+    return {"side": side, "state": state, "stores": stores, **defaults, **figures}
 
 
 def build_results(**baseline):
@@ -44,7 +45,7 @@ def test_each_target_gets_its_ratio_and_its_verdict():
     ("figures", "ending"),
     [
         ({"creation_peak_mib": 257}, "needs more than 256 MiB."),
-        ({"passes": 1000}, "does not keep its interval of 15 s."),
+        ({"completed_passes": 1000}, "does not keep its interval of 15 s."),
     ],
 )
 def test_a_size_that_the_baseline_does_not_hold_is_named(figures, ending):
