@@ -15,7 +15,7 @@ from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.backup.backups import lacks_recipients
 from sharedlogkv_operator.core.backup.job_manifests import build_loss_job, name_loss_job
 from sharedlogkv_operator.core.children.adoption import is_owned
-from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable, ReplicaUnreachable
+from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.model.events import EventReason
 from sharedlogkv_operator.core.model.outcome import Event, Outcome
 from sharedlogkv_operator.core.model.resource import Resource
@@ -108,11 +108,6 @@ class LastCopyStep:
         return replace(outcome, events=(*outcome.events, event), finished_annotations=finished)
 
     async def _send(self, resource: Resource, address: str) -> bool:
-        try:
-            if (login := await self._observer.read_login(resource.identity)) is None:
-                return False
-            await self._replica_client.accept_loss(address, login)
-        except (KubeRefused, KubeUnavailable, ReplicaUnreachable) as error:
-            log.warning("a replica has not heard of an accepted loss", resource=resource.identity.key, error=str(error))
-            return False
-        return True
+        if problem := await self._observer.send(resource.identity, address, self._replica_client.accept_loss):
+            log.warning("a replica has not heard of an accepted loss", resource=resource.identity.key, error=problem)
+        return not problem

@@ -6,9 +6,9 @@ it stays the leader.
 """
 
 from datetime import timedelta
+from functools import partial
 
 from sharedlogkv.api import names
-from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable, ReplicaUnreachable
 from sharedlogkv_operator.core.model.events import EventReason
 from sharedlogkv_operator.core.model.outcome import Event, Replicas
 from sharedlogkv_operator.core.model.pods import PodView
@@ -46,11 +46,7 @@ class LeaderTransfer(AnnotationRequest):
 
     async def _ask(self, identity: Identity, leader: PodView, *, wanted: str) -> str:
         """Send the request to the leader. Return the problem; empty if it has agreed."""
-        try:
-            login = await self._observer.read_login(identity)
-            if login is None or leader.ip is None:
-                return "the leader can't be asked"
-            await self._replica_client.transfer_leadership(leader.ip, login, to=wanted)
-        except (KubeUnavailable, KubeRefused, ReplicaUnreachable) as error:
-            return str(error)
-        return ""
+        if leader.ip is None:
+            return "the leader can't be asked"
+        command = partial(self._replica_client.transfer_leadership, to=wanted)
+        return await self._observer.send(identity, leader.ip, command)

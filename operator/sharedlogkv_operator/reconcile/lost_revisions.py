@@ -8,6 +8,7 @@ import asyncio
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Final
 
 from msgspec import structs
@@ -16,7 +17,6 @@ from sharedlogkv.api.status import ReplicaStatus
 from sharedlogkv_operator.clients.kafka_pool import KafkaAccess
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.clients.replicas import ReplicaClient
-from sharedlogkv_operator.core.access.store_secrets import ReplicaLogin
 from sharedlogkv_operator.core.children.manifests import build_selector_text
 from sharedlogkv_operator.core.errors import (
     KafkaBusy,
@@ -24,7 +24,6 @@ from sharedlogkv_operator.core.errors import (
     KafkaUnavailable,
     KubeRefused,
     KubeUnavailable,
-    ReplicaUnreachable,
 )
 from sharedlogkv_operator.core.model.conditions import TOPIC_USABLE
 from sharedlogkv_operator.core.model.log_progress import (
@@ -46,7 +45,7 @@ from sharedlogkv_operator.core.topic.lost_revisions import (
     may_have_old_keys,
 )
 from sharedlogkv_operator.logs import log
-from sharedlogkv_operator.reconcile.replicas import ReplicaObserver
+from sharedlogkv_operator.reconcile.replicas import NO_RECIPIENT, ReplicaObserver
 from sharedlogkv_operator.reconcile.schedule import SOON_SECONDS
 
 EARLY_END_GRACE: Final = timedelta(seconds=3)
@@ -174,21 +173,11 @@ class LostRevisionsStep:
 
     async def _report(self, resource: Resource, addresses: list[str], revision: int) -> str:
         """Report to all replicas, because each may write next. Return the problem if no replica has accepted."""
-        try:
-            login = await self._observer.read_login(resource.identity)
-        except (KubeRefused, KubeUnavailable) as error:
-            return str(error)
-        if login is None or not addresses:
-            return "no replica can be asked"
-        problems = await asyncio.gather(*(self._report_to(address, login, revision) for address in addresses))
+        if not addresses:
+            return NO_RECIPIENT
+        command = partial(self._replica_client.report_lost_revisions, through=revision)
+        problems = await asyncio.gather(*(self._observer.send(resource.identity, ip, command) for ip in addresses))
         return problems[0] if all(problems) else ""
-
-    async def _report_to(self, address: str, login: ReplicaLogin, revision: int) -> str:
-        try:
-            await self._replica_client.report_lost_revisions(address, login, through=revision)
-        except ReplicaUnreachable as error:
-            return str(error)
-        return ""
 
 
 def _requeue(outcome: Outcome) -> Outcome:

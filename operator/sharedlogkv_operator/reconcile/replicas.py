@@ -1,7 +1,7 @@
 """The step of a pass that observes the pods of a store, and asks its replicas for their status."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Final
@@ -46,9 +46,11 @@ from sharedlogkv_operator.reconcile.children import name_owner
 MAX_OWNER_LAG_SECONDS: Final = 5
 """A replica with a larger lag may have missed a take-over, for example because it can't reach Kafka."""
 
+NO_RECIPIENT: Final = "no replica can be asked"
+
 
 class ReplicaObserver:
-    """Reads the state of a store's replicas. Its only write marks the leader's pod."""
+    """Reads the state of a store's replicas, marks the leader's pod, and delivers the commands of other steps."""
 
     def __init__(self, kube: KubeClient, replica_client: ReplicaClient) -> None:
         """Create the step. All stores share it."""
@@ -99,7 +101,7 @@ class ReplicaObserver:
         write_mode = modes.get(parse_template_mode(deployment) or "", resource.spec.write_mode)
         listed = await self._kube.list_pods(identity.namespace, build_selector_text(identity))
         pods = view_pods(listed, deployment_name=identity.name)
-        login = await self.read_login(identity)
+        login = await self._read_login(identity)
         reports = await asyncio.gather(*(self._ask_replica(pod, login) for pod in pods))
         statuses = {pod.name: status for pod, (_, status) in zip(pods, reports, strict=True) if status is not None}
         if resource.binding is not None:  # The pods of a former topic say nothing about this store.
@@ -139,7 +141,7 @@ class ReplicaObserver:
         addresses = [address for pod in pods if (address := find_address(pod)) is not None]
         if not addresses:
             return None
-        if (login := await self.read_login(identity)) is None:
+        if (login := await self._read_login(identity)) is None:
             raise ReplicaUnreachable("the Secrets with the operator's credentials are missing")
         statuses = await asyncio.gather(*(self._read_status(address, login) for address in addresses))
         current = [status for status in statuses if status and status.log.lag_seconds <= MAX_OWNER_LAG_SECONDS]
@@ -148,7 +150,17 @@ class ReplicaObserver:
             raise ReplicaUnreachable("no replica has read the owner of the topic yet")
         return topic_owner
 
-    async def read_login(self, identity: Identity) -> ReplicaLogin | None:
+    async def send(self, identity: Identity, ip: str, command: Callable[[str, ReplicaLogin], Awaitable[None]]) -> str:
+        """Call a command of `ReplicaClient` with the store's login. Return the problem; empty if the replica agrees."""
+        try:
+            if (login := await self._read_login(identity)) is None:
+                return NO_RECIPIENT
+            await command(ip, login)
+        except (KubeRefused, KubeUnavailable, ReplicaUnreachable) as error:
+            return str(error)
+        return ""
+
+    async def _read_login(self, identity: Identity) -> ReplicaLogin | None:
         """Return the latest credentials that the store's Secrets have had, or None.
 
         The deletion of a namespace or a store may remove the Secrets while the replicas must still be asked.

@@ -6,13 +6,14 @@ request to a replica again, because a replica forgets it after 30 seconds.
 """
 
 from datetime import timedelta
+from functools import partial
 
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable, ReplicaUnreachable
 from sharedlogkv_operator.core.model.events import EventReason
 from sharedlogkv_operator.core.model.outcome import Event, Replicas
 from sharedlogkv_operator.core.model.resource import Resource, WriteMode
 from sharedlogkv_operator.reconcile.annotation_requests import AnnotationRequest
+from sharedlogkv_operator.reconcile.replicas import NO_RECIPIENT
 
 
 class TakeOver(AnnotationRequest):
@@ -43,18 +44,8 @@ class TakeOver(AnnotationRequest):
         Replicas of an earlier pod template may follow another topic, and refuse. So this asks one replica after the
         other until a replica accepts.
         """
-        problem = "no replica can be asked"
-        try:
-            login = await self._observer.read_login(resource.identity)
-        except (KubeUnavailable, KubeRefused) as error:
-            return str(error)
+        problem, command = NO_RECIPIENT, partial(self._replica_client.take_over, store_id=store_id)
         for pod in replicas.pods:
-            if pod.ip is None or login is None:
-                continue
-            try:
-                await self._replica_client.take_over(pod.ip, login, store_id=store_id)
-            except ReplicaUnreachable as error:
-                problem = str(error)
-            else:
+            if pod.ip is not None and not (problem := await self._observer.send(resource.identity, pod.ip, command)):
                 return f"{pod.name} waits until it can claim the log"
         return problem
