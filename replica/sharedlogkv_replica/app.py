@@ -205,11 +205,8 @@ class App:
         self._client_ports: list[HttpServer | EtcdPort] = [self.data] if self.etcd is None else [self.data, self.etcd]
         metrics = Metrics(
             self.replica,
-            self._log.counters,
             counters,
             service=service.counters,
-            meter=meter,
-            budget=budget,
             loop_lag=self._loop_lag,
             audit=audit,
             reloader=self._reloader,

@@ -23,20 +23,17 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.file_reloader import FileReloader
 from sharedlogkv_replica.aio.tls_server import TlsServer
-from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.core.leadership.leader_view import Role
 from sharedlogkv_replica.core.tenants.quotas import Quotas
 from sharedlogkv_replica.errors import PeerFault
 from sharedlogkv_replica.grpc_server.call import Method
 from sharedlogkv_replica.grpc_server.status import CODE_NAMES
-from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.peers.counters import PeerCounters
 from sharedlogkv_replica.ports.counters import PortCounters
 from sharedlogkv_replica.replication.leadership.write_router import WriteRouter
 from sharedlogkv_replica.replication.replica import COMPILED, VERSION, Replica
 from sharedlogkv_replica.replication.resources.cgroup import read_cpu_limit
-from sharedlogkv_replica.replication.resources.meter import Meter
 from sharedlogkv_replica.replication.start.donor import Result
 from sharedlogkv_replica.replication.start.exchange import Failure
 from sharedlogkv_replica.replication.tenants.quota_status import label_of
@@ -429,12 +426,9 @@ class Metrics:
     def __init__(
         self,
         replica: Replica,
-        log: LogCounters,
         http: PortCounters,
         *,
         service: ServiceCounters,
-        meter: Meter,
-        budget: MemoryBudget,
         loop_lag: Histogram,
         audit: AuditLog,
         reloader: FileReloader,
@@ -443,25 +437,22 @@ class Metrics:
         etcd_methods: Collection[Method] = (),
     ) -> None:
         self._replica = replica
-        self._log = log
         self._http = http
         self._service = service
-        self._budget = budget
         self._loop_lag = loop_lag
         self._audit = audit
         self._reloader = reloader
         self._tls = tls
         self._peers = peers
         self._etcd_methods = etcd_methods
-        self._meter = meter
 
     def collect(self) -> Iterator["Metric"]:
         """Return all metrics of the replica. The registry adds the metrics of the process and of Python."""
         values = _read_replica(self._replica, self._service, self._http) | _read_writes(self._replica)
         values |= _read_leader_mode(self._replica) | _read_quotas(self._replica.store.quotas) | _read_tls(self._tls)
-        values |= {f"log_{name}": value for name, value in asdict(self._log).items()}
-        values |= _select(self._budget, "used_bytes", "limit_bytes", "shortage", prefix="memory_")
-        values |= _select(self._budget, "transfer_bytes", "transfer_limit_bytes", prefix="memory_")
+        values |= {f"log_{name}": value for name, value in asdict(self._replica.log.counters).items()}
+        values |= _select(self._replica.budget, "used_bytes", "limit_bytes", "shortage", prefix="memory_")
+        values |= _select(self._replica.budget, "transfer_bytes", "transfer_limit_bytes", prefix="memory_")
         values["event_loop_lag_seconds"] = self._loop_lag
         values["access_refusals"] = {reason.value: count for reason, count in self._audit.refusals.items()}
         values["audit_dropped_lines"] = self._audit.dropped_lines
@@ -478,5 +469,5 @@ class Metrics:
 
         registry = prometheus_client.CollectorRegistry()
         registry.register(self)
-        self._meter.add_metrics(registry)
+        self._replica.state.meter.add_metrics(registry)
         return prometheus_client.generate_latest(registry)

@@ -5,7 +5,6 @@ import contextlib
 import functools
 
 from sharedlogkv_replica.core.control_records import Term
-from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.records import START, LeaseId, Position, Revision
 from sharedlogkv_replica.core.snapshot.layout import LAYOUT_VERSION
 from sharedlogkv_replica.core.writes.transactions import (
@@ -80,9 +79,7 @@ def _build_donor() -> SnapshotDonor:
     """Return a donor of an empty store."""
     replica = SteppedState(MemoryBroker()).read()
     replica.state.digest_check.matched_at = START
-    return SnapshotDonor(
-        replica.state, replica.window, MemoryBudget(), owner="", find_beginning=lambda: START, lag_seconds=lambda: 0
-    )
+    return SnapshotDonor(replica.state, replica.window, owner="", find_beginning=lambda: START, lag_seconds=lambda: 0)
 
 
 async def _check_server(stream: bytes, *, knows_secret: bool) -> None:

@@ -18,7 +18,7 @@ from typing import Final
 from sharedlogkv.api.names import NEARLY_FULL_RATIO
 from sharedlogkv.api.reasons import Reason
 from sharedlogkv_replica.aio import clock
-from sharedlogkv_replica.core.health.memory_budget import MemoryBudget, Shortage
+from sharedlogkv_replica.core.health.memory_budget import Shortage
 from sharedlogkv_replica.core.health.streak import Streak
 from sharedlogkv_replica.core.leadership.leader_view import Role
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
@@ -54,13 +54,10 @@ _NO_CONNECTIONS: Final = "it refuses connections, because it has too many, or to
 class RefusalMonitor:
     """Observes the parts that refuse requests. It changes none of them."""
 
-    def __init__(
-        self, follower: Follower, path: WritePath, shedder: LoadShedder, budget: MemoryBudget, window: IdempotencyWindow
-    ) -> None:
+    def __init__(self, follower: Follower, path: WritePath, shedder: LoadShedder, window: IdempotencyWindow) -> None:
         self._follower = follower
         self._path = path
         self._shedder = shedder
-        self._budget = budget
         self._window = window
         self._streaks = {
             reason: Streak(lasting_seconds=LASTING_SECONDS, gap_seconds=GAP_SECONDS, hold_seconds=HOLD_SECONDS)
@@ -83,7 +80,7 @@ class RefusalMonitor:
     def is_memory_short(self) -> bool:
         """True if the measured memory makes the replica refuse writes or connections."""
         least = Shortage.MILD if self._refuses_connections else Shortage.CRITICAL
-        return self._budget.shortage >= least or bool(self._streaks[Reason.STORE_FULL].message)
+        return self._follower.state.budget.shortage >= least or bool(self._streaks[Reason.STORE_FULL].message)
 
     def sample(self, *, refused_connections: int, is_at_connection_limit: bool) -> None:
         """Note the present state. Call it regularly. `refused_connections` is the number since the start."""
@@ -98,7 +95,10 @@ class RefusalMonitor:
         streaks[Reason.OVERLOADED].note(_NO_CONNECTIONS if self._refuses_connections else shedding, now)
         if committer is None:
             return
-        is_critical, is_leader = self._budget.shortage >= Shortage.CRITICAL, self._path.leader_view.role is Role.LEADER
+        is_critical, is_leader = (
+            self._follower.state.budget.shortage >= Shortage.CRITICAL,
+            self._path.leader_view.role is Role.LEADER,
+        )
         streaks[Reason.STORE_FULL].note(_NO_MEMORY if is_critical and self._plans_writes() else "", now)
         streaks[Reason.IDEMPOTENCY_WINDOW_FULL].note(_NO_REQUEST_IDS if is_leader and self._window.is_full else "", now)
         before, self._throttled_writes = self._throttled_writes, committer.queue.counters.throttle_refused

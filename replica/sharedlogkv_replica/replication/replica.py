@@ -40,7 +40,6 @@ from sharedlogkv_replica.replication.refusals import RefusalMonitor
 from sharedlogkv_replica.replication.repair.auditor import Auditor
 from sharedlogkv_replica.replication.repair.recounter import recount_regularly
 from sharedlogkv_replica.replication.repair.repairer import Repairer
-from sharedlogkv_replica.replication.resources.load import LoadMeter
 from sharedlogkv_replica.replication.resources.meter import Meter
 from sharedlogkv_replica.replication.settings import ReplicaSettings
 from sharedlogkv_replica.replication.start.donor import SnapshotDonor
@@ -109,7 +108,7 @@ class Replica:
         self.budget = MemoryBudget(plan.limit_bytes, max_transfer_bytes=plan.transfer_bytes)
 
         self.ownership = OwnershipTracker(settings.owner, is_checked=not is_read_only)
-        self.state = AppliedState(self.ownership, LoadMeter(meter), plan, self.budget, settings.first_offset)
+        self.state = AppliedState(self.ownership, meter, plan, self.budget, settings.first_offset)
         self.store: Store = self.state.store
         self.history = self.state.recorder.history
         self.past_views = self.state.recorder.past_views
@@ -117,11 +116,10 @@ class Replica:
         self.quota_keeper = QuotaKeeper(self.state)
         self.window = IdempotencyWindow(max_requests=plan.requests, seed=secrets.randbelow(SEEDS))
 
-        self.follower = self._build_follower(meter, is_read_only=is_read_only)
+        self.follower = self._build_follower(is_read_only=is_read_only)
         self.donor = SnapshotDonor(
             self.state,
             self.window,
-            self.budget,
             owner=settings.owner,
             find_beginning=lambda: self.log_monitor.replay_beginning,
             lag_seconds=lambda: self.follower.lag_seconds(clock.unix_ms()),
@@ -130,7 +128,7 @@ class Replica:
         self.load_shedder = LoadShedder(self.follower, limit_seconds=settings.shed_at_lag_seconds)
 
         self.write_path = path = build_write_path(settings, log, self.follower, self.window, self.donor)
-        self.refusals = RefusalMonitor(self.follower, path, self.load_shedder, self.budget, self.window)
+        self.refusals = RefusalMonitor(self.follower, path, self.load_shedder, self.window)
         self.queue_limits, self.leader_mode = path.queue_limits, path.leader_mode
         self.committer, self.barrier_committer = path.committer, path.barrier_committer
         self.url_announcer = path.build_url_announcer(lambda: self.identity.store_id)
@@ -138,37 +136,28 @@ class Replica:
             self.name, self.follower, self.log_monitor, committer=path.barrier_committer, leader_mode=path.leader_mode
         )
         self._auditor = Auditor(
-            self.name,
-            log,
-            self.follower,
-            log_monitor=self.log_monitor,
-            budget=self.budget,
-            committer=path.barrier_committer,
+            self.name, log, self.follower, log_monitor=self.log_monitor, committer=path.barrier_committer
         )
 
-    def _build_follower(self, meter: Meter, *, is_read_only: bool) -> Follower:
-        peer_start = self._settings.peer_start
-        start = StartProgress(Source.LOG if peer_start is None else Source.PEER, age_seconds=meter.read_age_seconds())
+    def _build_follower(self, *, is_read_only: bool) -> Follower:
+        peer_start, age_seconds = self._settings.peer_start, self.state.meter.read_age_seconds()
+        start = StartProgress(Source.LOG if peer_start is None else Source.PEER, age_seconds=age_seconds)
         return Follower(
             self.log,
             self.state,
             is_read_only=is_read_only,
             on_open=self._log_opened,
             log_monitor=self.log_monitor,
-            meter=meter,
-            budget=self.budget,
             start=start,
-            peer_start=None if peer_start is None else self._build_peer_start(peer_start, start, meter),
+            peer_start=None if peer_start is None else self._build_peer_start(peer_start, start),
         )
 
-    def _build_peer_start(self, settings: PeerStartSettings, start: StartProgress, meter: Meter) -> PeerStart:
+    def _build_peer_start(self, settings: PeerStartSettings, start: StartProgress) -> PeerStart:
         return PeerStart(
             settings,
             self.log,
             self.state,
             self.window,
-            meter=meter,
-            budget=self.budget,
             progress=start,
             ask_beginning=self.log_monitor.ask_replay_beginning,
         )

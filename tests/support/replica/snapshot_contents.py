@@ -52,7 +52,7 @@ DECISIONS = {
             SETTING: "log_id _awaits_restore first_offset",
             PROCESS: "_on_applied _on_lost on_failure account_listeners _could_write_before_drop has_map readiness "
             "offset_waiters revision_waiters compaction_waiters _all_waiters records foreign_records load "
-            "on_dropped open_snapshots is_unverified is_stop_requested",
+            "on_dropped open_snapshots is_unverified is_stop_requested budget meter",
             TAIL: "digest_check",
             "follows from the own records, with the times and audits of this process": "checks difference_reports",
             REFUSED: "detached_by is_log_open",

@@ -12,7 +12,6 @@ from sharedlogkv_replica.core.reads.completeness import Completeness
 from sharedlogkv_replica.core.snapshot.layout import PieceCutter, PieceJoiner, Section
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.errors import NotReady
-from sharedlogkv_replica.replication.resources.load import LoadMeter
 from sharedlogkv_replica.replication.start.loader import SnapshotLoader
 from sharedlogkv_replica.replication.start.writer import SnapshotWriter
 from sharedlogkv_replica.replication.state.applied_state import AppliedState, read_moment
@@ -48,7 +47,7 @@ class SteppedState:
     def __init__(self, broker: MemoryBroker) -> None:
         self._broker = broker
         budget = MemoryBudget(_PLAN.limit_bytes, max_transfer_bytes=_PLAN.transfer_bytes)
-        self.state = AppliedState(OwnershipTracker(""), LoadMeter(FixedMeter()), _PLAN, budget)
+        self.state = AppliedState(OwnershipTracker(""), FixedMeter(), _PLAN, budget)
         self.window = IdempotencyWindow()
         self.leaders = LeaderHistory(ElectionConfig("new", "", jitter=0.0))
         self.state.subscribe(on_applied=self._on_applied, on_lost=self.leaders.reset)

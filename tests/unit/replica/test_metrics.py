@@ -8,16 +8,13 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from sharedlogkv.kafka.tokens import Outage
 from sharedlogkv_replica.aio.file_reloader import FileReloader
-from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import LogRefused, PeerFault
-from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.memory import MemoryLog
 from sharedlogkv_replica.metrics import Metrics, PeerCollector
 from sharedlogkv_replica.peers.counters import PeerCounters
 from sharedlogkv_replica.ports.counters import PortCounters
 from sharedlogkv_replica.replication.leadership.write_router import WriteRouter, WriteRouterLimits
-from sharedlogkv_replica.replication.resources.meter import ProcessMeter
 from sharedlogkv_replica.service.audit import AuditLog
 from sharedlogkv_replica.service.counters import Histogram, ServiceCounters
 from tests.support.eventually import eventually
@@ -37,8 +34,6 @@ def peers() -> PeerCollector:
 
 def parts() -> dict[str, object]:
     return {
-        "meter": ProcessMeter(),
-        "budget": MemoryBudget(),
         "loop_lag": Histogram(),
         "audit": AuditLog(),
         "reloader": FileReloader(),
@@ -52,7 +47,7 @@ def exposed(write_mode: WriteMode = WriteMode.LEADERLESS) -> str:
     http.count_response(b"GET", 404)
     service = ServiceCounters()
     service.write_seconds.observe(0.003)
-    return Metrics(replica, log.counters, http, service=service, **parts(), peers=peers()).exposition().decode()
+    return Metrics(replica, http, service=service, **parts(), peers=peers()).exposition().decode()
 
 
 def test_the_exposition_is_in_prometheus_text_format() -> None:
@@ -103,7 +98,7 @@ def test_a_read_only_replica_has_no_metrics_of_writing() -> None:
 async def test_acknowledged_queued_and_failed_writes_are_counted_in_every_write_mode(write_mode: WriteMode) -> None:
     async with serving(write_mode=write_mode) as service:
         replica = service.replica
-        metrics = Metrics(replica, LogCounters(), service.counters, service=service.rules.counters, **parts())
+        metrics = Metrics(replica, service.counters, service=service.rules.counters, **parts())
 
         def value(name: str, **labels: str) -> float:
             for family in text_string_to_metric_families(metrics.exposition().decode()):

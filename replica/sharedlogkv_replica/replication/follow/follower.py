@@ -51,7 +51,6 @@ from sharedlogkv.api import reasons
 from sharedlogkv_replica.aio import clock, idle
 from sharedlogkv_replica.aio.completion import fail
 from sharedlogkv_replica.core.health.distance import Distance
-from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.health.readiness import Readiness, Reason
 from sharedlogkv_replica.core.records import Batch, Position
 from sharedlogkv_replica.errors import (
@@ -78,7 +77,6 @@ from sharedlogkv_replica.replication.follow.open_transaction import OpenTransact
 from sharedlogkv_replica.replication.follow.record_gate import RecordGate
 from sharedlogkv_replica.replication.follow.replay import Replay, release_map
 from sharedlogkv_replica.replication.follow.replayer import Replayer
-from sharedlogkv_replica.replication.resources.meter import Meter
 from sharedlogkv_replica.replication.start.exchange import Failure, StartFailed
 from sharedlogkv_replica.replication.start.peer_start import PeerStart
 from sharedlogkv_replica.replication.start.progress import StartProgress
@@ -145,8 +143,6 @@ class Follower:
         log: SharedLog,
         state: AppliedState,
         *,
-        meter: Meter,
-        budget: MemoryBudget,
         is_read_only: bool,
         on_open: Callable[[LogDescription], None],
         log_monitor: LogMonitor,
@@ -161,8 +157,6 @@ class Follower:
         Args:
             log: the log to follow.
             state: gets the records.
-            meter: measures the process.
-            budget: the memory of the replica.
             is_read_only: True if only other programs write to the log. Their open transactions do not delay the start.
             on_open: called with the log's description each time the log was opened.
             log_monitor: knows where the log begins.
@@ -170,14 +164,12 @@ class Follower:
             peer_start: finds a snapshot; None if this replica always replays.
         """
         self._log = log
-        self._meter = meter
-        self._budget = budget
-        self._memory = MapSizeGuard(meter, budget)
+        self._memory = MapSizeGuard(state.meter, state.budget)
         self._gate = RecordGate(log, state, is_read_only=is_read_only, check_beginning=log_monitor.check_beginning)
         self._log_monitor = log_monitor
         log_monitor.on_beginning = self._note_beginning
         self._detached = DetachedMap(log, state, self._gate, self._check_id)
-        self._replayer = Replayer(log, state, self._gate, self._memory, meter, start)
+        self._replayer = Replayer(log, state, self._gate, self._memory, start)
         self._peer_start = peer_start
         self._start_failure: Failure | None = None  # that has ended the last run
         self._on_open = on_open
@@ -305,7 +297,7 @@ class Follower:
             if self.replay is not None and self.replay.seconds is not None:
                 backoff = FIRST_BACKOFF_SECONDS  # this run had finished its replay
             self._replayer.replay = None
-            await release_map(self.state.store.garbage, self._meter)
+            await release_map(self.state.store.garbage, self.state.meter)
             if self.state.readiness.reason is Reason.MEMORY_TOO_LOW:
                 await self._memory.wait_for_retry(self._note_active)
             elif self._start_failure in (None, Failure.MEMORY):
@@ -451,7 +443,7 @@ class Follower:
                             await self._gate.require_last_copy()
                         self._gate.show_held()
                         self._memory.check_growth(self.state.store.size_bytes)
-                        if self._gate.held.is_full(self._budget.held_bytes):
+                        if self._gate.held.is_full(self.state.budget.held_bytes):
                             await self._replayer.catch_up(batches, description)
                         backoff = FIRST_BACKOFF_SECONDS
                         consecutive_batches += 1

@@ -13,7 +13,6 @@ from sharedlogkv_replica.log.base import LogDescription, SharedLog
 from sharedlogkv_replica.replication.follow.map_size_guard import MapSizeGuard
 from sharedlogkv_replica.replication.follow.record_gate import RecordGate
 from sharedlogkv_replica.replication.follow.replay import Replay, ReplayTimeCheck
-from sharedlogkv_replica.replication.resources.meter import Meter
 from sharedlogkv_replica.replication.start.progress import Phase, StartProgress
 from sharedlogkv_replica.replication.state.applied_state import AppliedState, read_moment
 
@@ -36,19 +35,12 @@ class Replayer:
     """
 
     def __init__(
-        self,
-        log: SharedLog,
-        state: AppliedState,
-        gate: RecordGate,
-        memory: MapSizeGuard,
-        meter: Meter,
-        start: StartProgress,
+        self, log: SharedLog, state: AppliedState, gate: RecordGate, memory: MapSizeGuard, start: StartProgress
     ) -> None:
         self._log = log
         self._state = state
         self._gate = gate
         self._memory = memory
-        self._meter = meter
         self._start = start
         self.replay: Replay | None = None
         self.time_check = ReplayTimeCheck()
@@ -99,7 +91,7 @@ class Replayer:
         self, batches: AsyncIterator[Batch], replay: Replay, description: LogDescription, *, may_end: Callable[[], bool]
     ) -> None:
         logged_at, began, completeness = replay.started, read_moment(), self._state.completeness
-        with self._meter.no_garbage_collection():
+        with self._state.meter.no_garbage_collection():
             if self._state.position == START:
                 self._state.store.clear()  # only an empty map can be loaded
                 self._state.store.begin_load()

@@ -21,7 +21,6 @@ from typing import Final
 
 from sharedlogkv_replica.aio import clock, idle
 from sharedlogkv_replica.core.control_records import NUMBERING_KEY, DamageEnd, LossReport, RepairStage
-from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.records import Position
 from sharedlogkv_replica.core.repair.audit import Finding, MapMarks, find_start_of_loss, judge
 from sharedlogkv_replica.core.repair.common_prefix import CommonPrefix
@@ -52,7 +51,6 @@ class Auditor:
         log: the log.
         follower: has the map.
         log_monitor: asks whether the log still has its beginning.
-        budget: the memory of the replica.
         committer: tells the other replicas of a finding; None if this replica never appends.
     """
 
@@ -63,7 +61,6 @@ class Auditor:
         follower: Follower,
         *,
         log_monitor: LogMonitor,
-        budget: MemoryBudget,
         committer: PlainCommitter | None,
     ) -> None:
         self._name = name
@@ -71,7 +68,7 @@ class Auditor:
         self._follower = follower
         self._state = follower.state
         self._log_monitor = log_monitor
-        self._scanner = LogScanner(log, follower, log_monitor, budget)
+        self._scanner = LogScanner(log, follower, log_monitor)
         self._committer = committer
         self._answered: frozenset[Hashable] = frozenset()  # the causes of the last audit
         self._repeat_at = math.inf

@@ -8,7 +8,6 @@ from typing import Final
 
 from sharedlogkv_replica.aio import clock, idle, long_work
 from sharedlogkv_replica.core.control_records import ACCEPTANCE_KEY
-from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.records import START, Batch, Position
 from sharedlogkv_replica.core.repair.audit import SHORT_TAIL_SECONDS, MapMarks
 from sharedlogkv_replica.core.repair.common_prefix import CommonPrefix
@@ -30,12 +29,11 @@ SLICE_RECORDS: Final = 500
 class LogScanner:
     """The scans of one replica. `Auditor` describes the arguments."""
 
-    def __init__(self, log: SharedLog, follower: Follower, log_monitor: LogMonitor, budget: MemoryBudget) -> None:
+    def __init__(self, log: SharedLog, follower: Follower, log_monitor: LogMonitor) -> None:
         self._log = log
         self._follower = follower
         self._state = follower.state
         self._log_monitor = log_monitor
-        self._budget = budget
 
     async def continues_map(self) -> bool:
         """Return whether the log has the map's last record with its time, or begins after it."""
@@ -59,7 +57,7 @@ class LogScanner:
         revision = state.parts.revisions.revision
         description, end = await self._log.describe(), await self._log.stable_end()
         first_offset = max(state.first_offset, self._log_monitor.beginning)  # digests from before a loss would differ
-        room_bytes = max(MIN_ROOM_BYTES, self._budget.spare_bytes // 2)
+        room_bytes = max(MIN_ROOM_BYTES, self._state.budget.spare_bytes // 2)
         passes = 1 + len(state.store) * KEY_BYTES // room_bytes
         while True:
             sums = LogSums(

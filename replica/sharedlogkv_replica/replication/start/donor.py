@@ -19,7 +19,6 @@ from collections.abc import AsyncIterator, Callable
 from typing import Final
 
 from sharedlogkv_replica.aio import clock, idle, long_work
-from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.records import Position
 from sharedlogkv_replica.core.snapshot.layout import LAYOUT_VERSION
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
@@ -60,11 +59,8 @@ class Donation:
         problem: the reason why the donor has ended it; empty otherwise.
     """
 
-    def __init__(
-        self, state: AppliedState, window: IdempotencyWindow, budget: MemoryBudget, terms: SnapshotTerms
-    ) -> None:
+    def __init__(self, state: AppliedState, window: IdempotencyWindow, terms: SnapshotTerms) -> None:
         self._state = state
-        self._budget = budget
         self._writer = SnapshotWriter(state, window, sends_blocks=terms.takes_blocks)
         self._asked_at = clock.monotonic()
         self.offer = SnapshotOffer(self._writer.position, len(state.store), self._writer.size_bytes)
@@ -102,7 +98,7 @@ class Donation:
     def _find_problem(self) -> str:
         if not (self._state.has_map and self._state.verdict.donate):
             return "its map is no longer valid"
-        if self._budget.shortage or self._writer.pinned_bytes > self._budget.spare_bytes:
+        if self._state.budget.shortage or self._writer.pinned_bytes > self._state.budget.spare_bytes:
             return "its memory is short"
         if clock.monotonic() - self._asked_at > STALL_SECONDS:
             return f"the receiver has taken no piece for {STALL_SECONDS:g} s"
@@ -119,7 +115,6 @@ class SnapshotDonor:
     Args:
         state: the state to copy.
         window: the request ids to copy.
-        budget: the memory of the replica.
         owner: owner of the store.
         find_beginning: returns the first offset that the map could read; None if it is unknown.
         lag_seconds: returns the lag of the map.
@@ -133,7 +128,6 @@ class SnapshotDonor:
         self,
         state: AppliedState,
         window: IdempotencyWindow,
-        budget: MemoryBudget,
         *,
         owner: str,
         find_beginning: Callable[[], Position | None],
@@ -141,7 +135,6 @@ class SnapshotDonor:
     ) -> None:
         self._state = state
         self._window = window
-        self._budget = budget
         self._owner = owner
         self._find_beginning = find_beginning
         self._lag_seconds = lag_seconds
@@ -157,7 +150,7 @@ class SnapshotDonor:
             return "it stops"
         if refusal := find_refusal(self._state):
             return refusal
-        if self._budget.spare_bytes < BUFFER_BYTES:
+        if self._state.budget.spare_bytes < BUFFER_BYTES:
             return "its memory is short"
         return "its map is behind the log" if self._lag_seconds() > MAX_LAG_SECONDS else ""
 
@@ -192,7 +185,7 @@ class SnapshotDonor:
                 self.results[Result.REFUSED] += 1
                 logger.info("refused a snapshot", extra={"peer": peer, "detail": str(error)})
                 raise
-            donation = Donation(self._state, self._window, self._budget, terms)
+            donation = Donation(self._state, self._window, terms)
             stack.callback(self._end_donation, peer, donation, clock.monotonic())
             yield donation
 

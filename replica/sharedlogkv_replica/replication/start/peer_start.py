@@ -17,14 +17,12 @@ import xxhash
 
 from sharedlogkv_replica.aio.tasks import start_task
 from sharedlogkv_replica.core.digests import Donor
-from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.health.readiness import Readiness, Reason
 from sharedlogkv_replica.core.records import Position
 from sharedlogkv_replica.core.snapshot.layout import LAYOUT_VERSION
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.errors import LogTruncated
 from sharedlogkv_replica.log.base import SharedLog
-from sharedlogkv_replica.replication.resources.meter import Meter
 from sharedlogkv_replica.replication.start.exchange import (
     ConnectDonor,
     DonorLink,
@@ -85,8 +83,6 @@ class PeerStart:
         log: names the donors.
         state: gets the snapshot.
         window: gets its request ids.
-        meter: measures the process.
-        budget: the memory of the replica.
         progress: is kept up to date.
         ask_beginning: asks for the log's first offset.
 
@@ -101,8 +97,6 @@ class PeerStart:
         state: AppliedState,
         window: IdempotencyWindow,
         *,
-        meter: Meter,
-        budget: MemoryBudget,
         progress: StartProgress,
         ask_beginning: Callable[[], Awaitable[Position]],
     ) -> None:
@@ -110,8 +104,6 @@ class PeerStart:
         self._log = log
         self._state = state
         self._window = window
-        self._meter = meter
-        self._budget = budget
         self._progress = progress
         self._ask_beginning = ask_beginning
         self._named: NamedDonors | None = None  # None before the search
@@ -198,16 +190,7 @@ class PeerStart:
         self._progress.enter(Phase.RECEIVING, donor=link.name)
         fields = {"donor": link.name, "position": offer.position, "keys": offer.keys, "size_bytes": offer.size_bytes}
         logger.info("receiving a snapshot", extra=fields)
-        return Receiver(
-            link,
-            offer,
-            loader,
-            state=self._state,
-            window=self._window,
-            meter=self._meter,
-            budget=self._budget,
-            progress=self._progress,
-        )
+        return Receiver(link, offer, loader, state=self._state, window=self._window, progress=self._progress)
 
     def fail(self, error: StartFailed) -> None:
         """End the present attempt. The next call of `find_snapshot` makes another one, if any is left."""

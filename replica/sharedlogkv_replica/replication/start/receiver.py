@@ -10,11 +10,10 @@ from contextlib import aclosing, asynccontextmanager
 from typing import Final
 
 from sharedlogkv_replica.aio import clock, idle
-from sharedlogkv_replica.core.health.memory_budget import MemoryBudget, Shortage
+from sharedlogkv_replica.core.health.memory_budget import Shortage
 from sharedlogkv_replica.core.records import Batch
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow, RequestCheck
 from sharedlogkv_replica.errors import BadSnapshot
-from sharedlogkv_replica.replication.resources.meter import Meter
 from sharedlogkv_replica.replication.start.exchange import DonorLink, Failure, SnapshotOffer, StartFailed
 from sharedlogkv_replica.replication.start.loader import SnapshotLoader
 from sharedlogkv_replica.replication.start.progress import Phase, StartProgress
@@ -61,16 +60,12 @@ class Receiver:
         *,
         state: AppliedState,
         window: IdempotencyWindow,
-        meter: Meter,
-        budget: MemoryBudget,
         progress: StartProgress,
     ) -> None:
         self._link = link
         self._loader = loader
         self._state = state
         self._window = window
-        self._meter = meter
-        self._budget = budget
         self._progress = progress
         self._digest_timeout: asyncio.Timeout | None = None
         self._waited_seconds = 0.0
@@ -103,7 +98,7 @@ class Receiver:
     async def _load(self) -> None:
         turn_end_bytes = 0
         try:
-            with self._meter.no_garbage_collection():
+            with self._state.meter.no_garbage_collection():
                 while (piece := await self._next_piece()) is not None:
                     self._loader.add(piece)
                     self.received_bytes += len(piece)
@@ -133,7 +128,7 @@ class Receiver:
         return piece
 
     def _check_memory(self) -> None:
-        if self._meter.measure(self._budget) >= Shortage.CRITICAL:
+        if self._state.meter.measure(self._state.budget) >= Shortage.CRITICAL:
             raise StartFailed(Failure.MEMORY, "its snapshot does not fit the memory limit")
 
     def _check_speed(self) -> None:

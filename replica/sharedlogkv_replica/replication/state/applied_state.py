@@ -70,6 +70,7 @@ from sharedlogkv_replica.errors import (
     ReplicaError,
 )
 from sharedlogkv_replica.replication.resources.load import LoadMeter
+from sharedlogkv_replica.replication.resources.meter import Meter
 from sharedlogkv_replica.replication.state.history_recorder import HistoryRecorder
 from sharedlogkv_replica.replication.state.map_checks import MapChecks
 from sharedlogkv_replica.replication.state.map_parts import MapParts
@@ -135,6 +136,8 @@ class AppliedState:
         foreign_records: number of records that another program has written since this replica is ready, although a
             leader counts the changes.
         load: counters of the work, for autoscaling.
+        budget: the memory of the replica.
+        meter: measures the process.
         on_dropped: called when the map is dropped.
         on_failure: ends the follower's run with an exception. One from applying a batch is a bug, and ends the replica.
     """
@@ -142,7 +145,7 @@ class AppliedState:
     def __init__(
         self,
         ownership: OwnershipTracker,
-        load: LoadMeter,
+        meter: Meter,
         plan: MemoryPlan,
         budget: MemoryBudget,
         first_offset: Position = START,
@@ -152,8 +155,11 @@ class AppliedState:
         self._on_lost: Callable[[], None] = lambda: None
         self.on_dropped: Callable[[], None] = lambda: None
         self.on_failure: Callable[[Exception], None] = lambda _: None
+        self.budget = budget
+        self.meter = meter
+        self.load = LoadMeter(meter)
         self.store = Store(plan.store_bytes)
-        self.recorder = HistoryRecorder(self.store, plan, budget, load)
+        self.recorder = HistoryRecorder(self.store, plan, budget, self.load)
         self.parts = MapParts()
         self.accounts = Accounts()
         self.account_listeners: list[Callable[[AccountChanges], None]] = []
@@ -181,7 +187,6 @@ class AppliedState:
         self._all_waiters = (self.offset_waiters, self.revision_waiters, self.compaction_waiters)
         self.records = 0
         self.foreign_records = 0
-        self.load = load
 
     def subscribe(
         self,
