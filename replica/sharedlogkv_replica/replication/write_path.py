@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Final
 
 from sharedlogkv.api.reasons import Reason
 from sharedlogkv_replica.aio import idle
@@ -22,7 +22,7 @@ from sharedlogkv_replica.errors import (
     ReplicaError,
 )
 from sharedlogkv_replica.log.base import SharedLog
-from sharedlogkv_replica.replication.commit.committer import Committer
+from sharedlogkv_replica.replication.commit.committer import CommitSettings, Committer
 from sharedlogkv_replica.replication.commit.leader_committer import LeaderCommitter
 from sharedlogkv_replica.replication.commit.loss_reporter import report_losses
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
@@ -286,17 +286,17 @@ def build_write_path(
     assert (leader is not None) == (settings.write_mode is WriteMode.LEADER), "an election is for the write mode Leader"
     if settings.write_mode is WriteMode.READ_ONLY:
         return WritePath(settings, follower)
-    options: dict[str, Any] = {
-        "batch_limit_bytes": settings.value_limit_bytes + VALUE_OVERHEAD_BYTES,
-        "limits": QueueLimits(size_bytes=settings.plan.write_queue_bytes),
-        "write_timeout_seconds": settings.write_timeout_seconds,
-        "records_users": settings.records_users,
-    }
-    plain = PlainCommitter(log, follower.state, window, is_writer=leader is None, **options)
+    shared = CommitSettings(
+        batch_limit_bytes=settings.value_limit_bytes + VALUE_OVERHEAD_BYTES,
+        limits=QueueLimits(size_bytes=settings.plan.write_queue_bytes),
+        write_timeout_seconds=settings.write_timeout_seconds,
+        records_users=settings.records_users,
+    )
+    plain = PlainCommitter(log, follower.state, window, shared, is_writer=leader is None)
     if leader is None:
         plain.queue.throttle = log.throttle
         return _LeaderlessPath(settings, follower, plain, plain)
-    committer = LeaderCommitter(log, follower.state, window, **options)
+    committer = LeaderCommitter(log, follower.state, window, shared)
     committer.queue.throttle = log.throttle
     leader_mode = LeaderMode(
         committer,

@@ -21,6 +21,7 @@ from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.writes.transactions import Transaction
 from sharedlogkv_replica.errors import ReplicaError
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim
+from sharedlogkv_replica.replication.commit.committer import CommitSettings
 from sharedlogkv_replica.replication.commit.leader_committer import LeaderCommitter
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
 from sharedlogkv_replica.replication.commit.plain_committer import PlainCommitter
@@ -98,18 +99,14 @@ class CommitterBench:
         self.callbacks = RecordingCallbacks()
         self.follower = build_follower(self.log)
         parts = (self.log, self.follower.state, self.window)
-        sizes = {
-            "batch_limit_bytes": 100_000,
-            "limits": limits or QueueLimits(),
-            "write_timeout_seconds": timeout_seconds,
-        }
+        settings = CommitSettings(100_000, limits or QueueLimits(), timeout_seconds)
         if needs_term:
-            self.committer = LeaderCommitter(*parts, **sizes)
+            self.committer = LeaderCommitter(*parts, settings)
             self.committer.attach_election(self.callbacks)
             self.callbacks.end_term = self.committer.end_term
             self.follower.state.subscribe(on_applied=self._on_applied, on_lost=lambda: None)
         else:
-            self.committer = PlainCommitter(*parts, **sizes, is_writer=True)
+            self.committer = PlainCommitter(*parts, settings, is_writer=True)
         self._timeout_seconds = timeout_seconds
         self._completions = CompletionQueue()
         self.following = asyncio.create_task(self.follower.run())

@@ -19,6 +19,7 @@ import abc
 import asyncio
 import collections
 from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
 from typing import Final
 
 from sharedlogkv_replica.aio import clock
@@ -51,6 +52,23 @@ RETRY_PAUSE_SECONDS: Final = 0.05
 APPEND_ERRORS: Final = (Fenced, LogUnavailable, LogRefused, OutcomeUnknown, RecordTooLarge)
 
 
+@dataclass(frozen=True, slots=True)
+class CommitSettings:
+    """The settings that the committers of a replica share.
+
+    Attributes:
+        batch_limit_bytes: size of the largest batch, until the log reports its own limit.
+        limits: limits of each queue.
+        write_timeout_seconds: longest time from the arrival of a write to its answer.
+        records_users: False if the records name no user.
+    """
+
+    batch_limit_bytes: int
+    limits: QueueLimits
+    write_timeout_seconds: float
+    records_users: bool = True
+
+
 class Committer(abc.ABC):
     """The append loop. It writes nothing before `run`.
 
@@ -58,10 +76,7 @@ class Committer(abc.ABC):
         log: the log to append to.
         state: has the map against which conditions are checked.
         window: requests that were already carried out.
-        batch_limit_bytes: size of the largest batch, until the log reports its own limit.
-        limits: limits of the queue.
-        write_timeout_seconds: longest time from the arrival of a write to its answer.
-        records_users: False if the records name no user.
+        settings: its limits.
 
     Attributes:
         queue: the accepted writes.
@@ -70,28 +85,24 @@ class Committer(abc.ABC):
     """
 
     def __init__(
-        self,
-        log: SharedLog,
-        state: AppliedState,
-        window: IdempotencyWindow,
-        *,
-        batch_limit_bytes: int,
-        limits: QueueLimits,
-        write_timeout_seconds: float,
-        records_users: bool,
+        self, log: SharedLog, state: AppliedState, window: IdempotencyWindow, settings: CommitSettings
     ) -> None:
         self._log = log
         self._state = state
-        self._write_timeout_seconds = min(write_timeout_seconds, LONGEST_APPEND_SECONDS)
+        self._write_timeout_seconds = min(settings.write_timeout_seconds, LONGEST_APPEND_SECONDS)
         self.append_timeout_seconds = max(APPEND_TIMEOUT_SECONDS, self._write_timeout_seconds)
         self._wake = asyncio.Event()
         self._commit_delay = CommitDelay(self._wake)
         self.queue = WriteQueue(
-            window, self._commit_delay, limits=limits, batch_limit_bytes=batch_limit_bytes, refusal=None
+            window,
+            self._commit_delay,
+            limits=settings.limits,
+            batch_limit_bytes=settings.batch_limit_bytes,
+            refusal=None,
         )
         self.in_doubt = InDoubtBatches(self.queue)
         self._builder = BatchBuilder(
-            state, self.queue, window, leader_lease_holds=self._lease_holds, records_users=records_users
+            state, self.queue, window, leader_lease_holds=self._lease_holds, records_users=settings.records_users
         )
         self._in_flight = InFlightBatch(
             state,

@@ -30,11 +30,11 @@ from sharedlogkv_replica.replication.commit.committer import (
     APPEND_ERRORS,
     APPEND_TIMEOUT_SECONDS,
     LONGEST_APPEND_SECONDS,
+    CommitSettings,
     Committer,
 )
 from sharedlogkv_replica.replication.commit.digest_writer import DigestWriter
 from sharedlogkv_replica.replication.commit.in_doubt import SentBatch
-from sharedlogkv_replica.replication.commit.write_queue import QueueLimits
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
 
 MAX_STANDBYS: Final = 8
@@ -105,25 +105,9 @@ class LeaderCommitter(Committer):
     _election: CommitterCallbacks
 
     def __init__(
-        self,
-        log: SharedLog,
-        state: AppliedState,
-        window: IdempotencyWindow,
-        *,
-        batch_limit_bytes: int,
-        limits: QueueLimits,
-        write_timeout_seconds: float,
-        records_users: bool = True,
+        self, log: SharedLog, state: AppliedState, window: IdempotencyWindow, settings: CommitSettings
     ) -> None:
-        super().__init__(
-            log,
-            state,
-            window,
-            batch_limit_bytes=batch_limit_bytes,
-            limits=limits,
-            write_timeout_seconds=write_timeout_seconds,
-            records_users=records_users,
-        )
+        super().__init__(log, state, window, settings)
         self.queue.refusal = _NOT_LEADING
         self.term: Term | None = None
         self.heartbeats = self.resignations = 0

@@ -12,10 +12,9 @@ from sharedlogkv_replica.core.records import Offset
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.errors import LogRefused, LogUnavailable, RecordTooLarge, ReplicaError
 from sharedlogkv_replica.log.base import SharedLog
-from sharedlogkv_replica.replication.commit.committer import APPEND_ERRORS, Committer
+from sharedlogkv_replica.replication.commit.committer import APPEND_ERRORS, CommitSettings, Committer
 from sharedlogkv_replica.replication.commit.fence_gate import FenceGate
 from sharedlogkv_replica.replication.commit.in_doubt import SentBatch
-from sharedlogkv_replica.replication.commit.write_queue import QueueLimits
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
 
 BARRIER_TIMEOUT_SECONDS: Final = 5.0
@@ -48,22 +47,11 @@ class PlainCommitter(Committer):
         log: SharedLog,
         state: AppliedState,
         window: IdempotencyWindow,
+        settings: CommitSettings,
         *,
-        batch_limit_bytes: int,
-        limits: QueueLimits,
-        write_timeout_seconds: float,
-        records_users: bool = True,
         is_writer: bool,
     ) -> None:
-        super().__init__(
-            log,
-            state,
-            window,
-            batch_limit_bytes=batch_limit_bytes,
-            limits=limits,
-            write_timeout_seconds=write_timeout_seconds,
-            records_users=records_users,
-        )
+        super().__init__(log, state, window, settings)
         self.barriers = 0
         self.barrier_timeout_seconds = max(BARRIER_TIMEOUT_SECONDS, self._write_timeout_seconds)
         self.fence_gate = FenceGate(log, timeout_seconds=self.barrier_timeout_seconds)
