@@ -136,6 +136,20 @@ class PeerClientConnection(asyncio.Protocol):
         if self._outbox.add(request, size_bytes):
             self._loop.call_soon(self._flush)
 
+    def ask(self, request: PeerRequest) -> "asyncio.Future[PeerResponse | None]":
+        """Send a small request. The result is None if it can't be sent, or if the connection is lost."""
+        answer: asyncio.Future[PeerResponse | None] = self._loop.create_future()
+
+        def end(response: PeerResponse | None, *, was_sent: bool) -> None:
+            if not answer.done():
+                answer.set_result(response)
+
+        if self.is_ready:
+            self.send(request, end, size_bytes=MESSAGE_OVERHEAD_BYTES)
+        else:
+            answer.set_result(None)
+        return answer
+
     def send_report(self) -> None:
         """Send a report, even if the connection is full. The peer answers it at once."""
         report = self._report()

@@ -12,9 +12,7 @@ from sharedlogkv_replica.errors import PeerRefused
 from sharedlogkv_replica.peers.client_connection import PeerClientConnection
 from sharedlogkv_replica.peers.counters import PeerCounters
 from sharedlogkv_replica.peers.messages import (
-    MESSAGE_OVERHEAD_BYTES,
     ErrorResponse,
-    PeerRequest,
     PeerResponse,
     PieceRequest,
     PieceResponse,
@@ -58,7 +56,7 @@ class RemoteDonor:
 
     async def ask(self, terms: SnapshotTerms) -> SnapshotOffer:
         """See `DonorLink`."""
-        offered = self._send(SnapshotRequest(terms))
+        offered = self._connection.ask(SnapshotRequest(terms))
         self._ask_for_pieces()
         return self._expect(SnapshotResponse, await offered, Failure.REFUSED).offer
 
@@ -75,21 +73,7 @@ class RemoteDonor:
 
     def _ask_for_pieces(self) -> None:
         while len(self._pieces) < OPEN_PIECES:
-            self._pieces.append(self._send(PieceRequest()))
-
-    def _send(self, request: PeerRequest) -> "asyncio.Future[PeerResponse | None]":
-        answer: asyncio.Future[PeerResponse | None] = asyncio.get_running_loop().create_future()
-
-        def end(response: PeerResponse | None, *, was_sent: bool) -> None:
-            del was_sent
-            if not answer.done():
-                answer.set_result(response)
-
-        if self._connection.is_ready:
-            self._connection.send(request, end, size_bytes=MESSAGE_OVERHEAD_BYTES)
-        else:
-            answer.set_result(None)
-        return answer
+            self._pieces.append(self._connection.ask(PieceRequest()))
 
     def _expect(self, kind: type[_Response], response: PeerResponse | None, failure: Failure) -> _Response:
         """Return `response` if it is of this kind. `failure` is the reason if the donor has answered with an error."""

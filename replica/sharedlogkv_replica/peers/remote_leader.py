@@ -25,7 +25,6 @@ from sharedlogkv_replica.peers.forwarded_writes import ForwardedWrites
 from sharedlogkv_replica.peers.handshake import NONCE_BYTES, ClientHandshake, PeerIdentity
 from sharedlogkv_replica.peers.limits import PeerLimits
 from sharedlogkv_replica.peers.messages import (
-    MESSAGE_OVERHEAD_BYTES,
     HandOverRequest,
     HandOverResponse,
     LeadershipRequest,
@@ -231,17 +230,7 @@ class RemoteLeader:
 
     async def _ask(self, request: PeerRequest) -> PeerResponse | None:
         """Return the response to `request`; None if it can't be sent, or if the connection is lost."""
-        if self._connection is None or not self._connection.is_ready:
-            return None
-        answer: asyncio.Future[PeerResponse | None] = asyncio.get_running_loop().create_future()
-
-        def end(response: PeerResponse | None, *, was_sent: bool) -> None:
-            del was_sent
-            if not answer.done():
-                answer.set_result(response)
-
-        self._connection.send(request, end, size_bytes=MESSAGE_OVERHEAD_BYTES)
-        return await answer
+        return None if self._connection is None else await self._connection.ask(request)
 
     def retire(self) -> Sequence[PendingWrite]:
         """See `Leader`. The connection is closed after the last response, or as soon as the leader is silent."""
