@@ -420,47 +420,35 @@ class PeerCollector:
         }
 
 
+@dataclass(frozen=True, eq=False)
 class Metrics:
     """All metrics of one replica. `peers` is None if the replica has no peers."""
 
-    def __init__(
-        self,
-        replica: Replica,
-        http: PortCounters,
-        *,
-        service: ServiceCounters,
-        loop_lag: Histogram,
-        audit: AuditLog,
-        reloader: FileReloader,
-        tls: Collection[TlsServer] = (),
-        peers: PeerCollector | None = None,
-        etcd_methods: Collection[Method] = (),
-    ) -> None:
-        self._replica = replica
-        self._http = http
-        self._service = service
-        self._loop_lag = loop_lag
-        self._audit = audit
-        self._reloader = reloader
-        self._tls = tls
-        self._peers = peers
-        self._etcd_methods = etcd_methods
+    replica: Replica
+    http: PortCounters
+    service: ServiceCounters
+    loop_lag: Histogram
+    audit: AuditLog
+    reloader: FileReloader
+    tls: Collection[TlsServer] = ()
+    peers: PeerCollector | None = None
+    etcd_methods: Collection[Method] = ()
 
     def collect(self) -> Iterator["Metric"]:
         """Return all metrics of the replica. The registry adds the metrics of the process and of Python."""
-        values = _read_replica(self._replica, self._service, self._http) | _read_writes(self._replica)
-        values |= _read_leader_mode(self._replica) | _read_quotas(self._replica.store.quotas) | _read_tls(self._tls)
-        values |= {f"log_{name}": value for name, value in asdict(self._replica.log.counters).items()}
-        values |= _select(self._replica.budget, "used_bytes", "limit_bytes", "shortage", prefix="memory_")
-        values |= _select(self._replica.budget, "transfer_bytes", "transfer_limit_bytes", prefix="memory_")
-        values["event_loop_lag_seconds"] = self._loop_lag
-        values["access_refusals"] = {reason.value: count for reason, count in self._audit.refusals.items()}
-        values["audit_dropped_lines"] = self._audit.dropped_lines
-        values["file_reload_failures"] = self._reloader.failures
-        if self._peers is not None:
-            values |= self._peers.read()
-        if self._etcd_methods:
-            values |= _read_etcd(self._etcd_methods, self._service) | _read_etcd_names(self._replica)
+        values = _read_replica(self.replica, self.service, self.http) | _read_writes(self.replica)
+        values |= _read_leader_mode(self.replica) | _read_quotas(self.replica.store.quotas) | _read_tls(self.tls)
+        values |= {f"log_{name}": value for name, value in asdict(self.replica.log.counters).items()}
+        values |= _select(self.replica.budget, "used_bytes", "limit_bytes", "shortage", prefix="memory_")
+        values |= _select(self.replica.budget, "transfer_bytes", "transfer_limit_bytes", prefix="memory_")
+        values["event_loop_lag_seconds"] = self.loop_lag
+        values["access_refusals"] = {reason.value: count for reason, count in self.audit.refusals.items()}
+        values["audit_dropped_lines"] = self.audit.dropped_lines
+        values["file_reload_failures"] = self.reloader.failures
+        if self.peers is not None:
+            values |= self.peers.read()
+        if self.etcd_methods:
+            values |= _read_etcd(self.etcd_methods, self.service) | _read_etcd_names(self.replica)
         return _build_metrics(values)
 
     def exposition(self) -> bytes:
@@ -469,5 +457,5 @@ class Metrics:
 
         registry = prometheus_client.CollectorRegistry()
         registry.register(self)
-        self._replica.state.meter.add_metrics(registry)
+        self.replica.state.meter.add_metrics(registry)
         return prometheus_client.generate_latest(registry)

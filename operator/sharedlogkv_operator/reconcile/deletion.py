@@ -6,6 +6,7 @@ names this resource as its owner. In doubt the topic stays. Kubernetes deletes t
 
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Final
 
@@ -39,28 +40,21 @@ DELETION_DEADLINE: Final = timedelta(seconds=120)
 """After failing for this long, the operator keeps the topic. A finalizer must not block a namespace for ever."""
 
 
+@dataclass(frozen=True)
 class Deletion:
-    """Sets and removes the finalizer. Calls raise `FinalizerRefused` if the API server forbids that."""
+    """Sets and removes the finalizer. Calls raise `FinalizerRefused` if the API server forbids that.
 
-    def __init__(
-        self,
-        kube: KubeClient,
-        kafka: KafkaAccess,
-        observer: ReplicaObserver,
-        reporter: Reporter,
-        *,
-        prefixes: TopicPrefixes,
-        now: Callable[[], datetime],
-    ) -> None:
-        """Create the step. It remembers the progress of each deletion in memory, so a restart extends the deadline."""
-        self._kube = kube
-        self._kafka = kafka
-        self._observer = observer
-        self._reporter = reporter
-        self._prefixes = prefixes
-        self._now = now
-        self._first_failures: dict[str, datetime] = {}  # by uid
-        self._deleting_brokers: dict[str, str] = {}  # by uid: the brokers that were asked to delete the topic
+    It remembers the progress of each deletion in memory, so a restart extends the deadline.
+    """
+
+    kube: KubeClient
+    kafka: KafkaAccess
+    observer: ReplicaObserver
+    reporter: Reporter
+    prefixes: TopicPrefixes
+    now: Callable[[], datetime]
+    _first_failures: dict[str, datetime] = field(default_factory=dict)  # by uid
+    _deleting_brokers: dict[str, str] = field(default_factory=dict)  # by uid: the brokers asked to delete the topic
 
     async def update_finalizer(self, resource: Resource) -> Resource:
         """Set the finalizer if deleting the resource must delete the topic. Otherwise remove it.
@@ -91,17 +85,17 @@ class Deletion:
         """Return the outcome of a failed pass, or the final result if a deletion is overdue and was given up."""
         if identity.deletion_time is None or constants.TOPIC_FINALIZER not in identity.finalizers:
             return Outcome(None, None, problem)
-        if self._now() < self._first_failures.setdefault(identity.uid, self._now()) + DELETION_DEADLINE:
+        if self.now() < self._first_failures.setdefault(identity.uid, self.now()) + DELETION_DEADLINE:
             return Outcome(None, None, problem, requeue_seconds=SOON_SECONDS)
         text = f"given up after {int(DELETION_DEADLINE.total_seconds())} s, the topic stays: {problem.message}"
         return await self._release(identity, (Event(True, EventReason.TOPIC_KEPT.value, text),))
 
     async def _delete_topic(self, resource: Resource, binding: TopicBinding) -> Event:
         """Delete the topic if it belongs to this resource alone. Return the event that reports the result."""
-        if not self._prefixes.allows_store(resource):
+        if not self.prefixes.allows_store(resource):
             return _build_kept_event(binding, "this namespace may not use it")
         brokers = resource.spec.kafka.bootstrap_servers
-        async with self._kafka.borrow(resource) as admin:
+        async with self.kafka.borrow(resource) as admin:
             if (reason := await self._check_other_users(resource, binding)) is not None:
                 return _build_kept_event(binding, reason)
             observed = await admin.describe_topic(binding.name, binding.id)
@@ -123,15 +117,15 @@ class Deletion:
         If it lost its owner reference, the next store of this name would adopt it, and be bound to this topic.
         """
         with suppress(KubeUnavailable, KubeRefused):
-            deployment = await self._kube.get_child("Deployment", identity.namespace, identity.name)
+            deployment = await self.kube.get_child("Deployment", identity.namespace, identity.name)
             if deployment is not None and is_owned(deployment, identity):
                 uid = str(get_object(deployment, "metadata")["uid"])
-                await self._kube.delete_child("Deployment", identity.namespace, identity.name, uid=uid)
+                await self.kube.delete_child("Deployment", identity.namespace, identity.name, uid=uid)
 
     async def _check_other_users(self, resource: Resource, binding: TopicBinding) -> str | None:
         """Return a reason to keep the topic if it is shared or adopted; otherwise None."""
         others = parse_valid_resources(
-            await self._kube.list_resources(topics=[binding.id], require_all=True, fresh=True)
+            await self.kube.list_resources(topics=[binding.id], require_all=True, fresh=True)
         )
         if (sharer := find_sharer(resource, others)) is not None:
             return f"{constants.KIND} {sharer.identity.key} uses it too"
@@ -141,7 +135,7 @@ class Deletion:
         """Return the event for a topic that the spec's brokers lack. It is gone only if these brokers once had it."""
         identity, brokers = resource.identity, resource.spec.kafka.bootstrap_servers
         # A Deployment gets new brokers only after they have shown the topic.
-        deployment = await self._kube.get_child("Deployment", identity.namespace, identity.name) or {}
+        deployment = await self.kube.get_child("Deployment", identity.namespace, identity.name) or {}
         is_applied = read_template_variables(deployment).get(constants.ENV_LOG) == build_log_url(brokers, binding.name)
         if self._deleting_brokers.get(identity.uid) == brokers or (is_applied and is_owned(deployment, identity)):
             return Event(False, EventReason.TOPIC_DELETED.value, f"topic {binding.name} is already gone")
@@ -157,7 +151,7 @@ class Deletion:
         Raises:
             ReplicaUnreachable: no replica has read the owner yet.
         """
-        topic_owner = await self._observer.read_topic_owner(resource, topic_id=binding.id)
+        topic_owner = await self.observer.read_topic_owner(resource, topic_id=binding.id)
         if topic_owner is None:
             return (
                 "no replica runs that could read the owner in the log. Delete the topic with Kafka's tools if no other "
@@ -169,9 +163,9 @@ class Deletion:
 
     async def _release(self, identity: Identity, events: tuple[Event, ...]) -> Result:
         kept = [event for event in events if event.reason == EventReason.TOPIC_KEPT.value]
-        await self._reporter.post(identity, events)
+        await self.reporter.post(identity, events)
         for event in kept:  # The store's namespace may be being deleted, and then takes no events.
-            await self._reporter.post_for_operator(identity, event)
+            await self.reporter.post_for_operator(identity, event)
         await self._write_finalizer(identity, present=False)
         self._first_failures.pop(identity.uid, None)
         self._deleting_brokers.pop(identity.uid, None)
@@ -181,7 +175,7 @@ class Deletion:
         others = [finalizer for finalizer in identity.finalizers if finalizer != constants.TOPIC_FINALIZER]
         finalizers = [*others, constants.TOPIC_FINALIZER] if present else others
         try:
-            return await self._kube.write_finalizers(identity, finalizers)
+            return await self.kube.write_finalizers(identity, finalizers)
         except KubeRefused as error:
             raise FinalizerRefused(f"the finalizer {constants.TOPIC_FINALIZER} can't be changed: {error}") from error
 

@@ -4,7 +4,7 @@ With the annotation `sharedlog.dev/plan`, the status also lists the pending chan
 """
 
 from collections.abc import Callable
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime
 
 from sharedlogkv.api import names
@@ -40,28 +40,17 @@ def find_pause(resource: Resource) -> Finding | None:
     return None
 
 
+@dataclass(frozen=True)
 class DryRun:
-    """Runs the steps without changing anything."""
+    """Runs the same steps as a normal pass, without changing anything."""
 
-    def __init__(
-        self,
-        access: AccessStep,
-        topic: TopicStep,
-        encryption: EncryptionStep,
-        children: Children,
-        observer: ReplicaObserver,
-        restore: RestoreStep,
-        *,
-        now: Callable[[], datetime],
-    ) -> None:
-        """Use the same steps as a normal pass."""
-        self._access = access
-        self._topic = topic
-        self._encryption = encryption
-        self._children = children
-        self._observer = observer
-        self._restore = restore
-        self._now = now
+    access: AccessStep
+    topic: TopicStep
+    encryption: EncryptionStep
+    children: Children
+    observer: ReplicaObserver
+    restore: RestoreStep
+    now: Callable[[], datetime]
 
     async def plan(self, resource: Resource, pause: Finding) -> Outcome:
         """Return the current state and the pending changes.
@@ -70,29 +59,29 @@ class DryRun:
             KafkaBusy: too many passes are using this Kafka cluster.
         """
         plan = list(_plan_finalizer(resource))
-        decision, binding, first_offset = await self._topic.plan(resource)
+        decision, binding, first_offset = await self.topic.plan(resource)
         finding, topic_id, topic_plan = _plan_topic(resource, decision)
         plan += topic_plan
         observed, problem, access = Outcome(finding, resource.binding), None, None
         try:
-            secrets_plan, access = await self._access.plan(resource)
+            secrets_plan, access = await self.access.plan(resource)
             plan += secrets_plan
             if topic_id is not None:
                 if binding is not None and binding.id == topic_id:
                     check = judge_topic(finding, first_offset)
                 else:  # The pass would bind another topic.
                     binding, check = None, TopicCheck.PASSED
-                observed = replace(observed, replicas=await self._observer.observe(resource))
-                resource, observed = await self._encryption.plan(resource, observed)
-                observed = update_last_copy(resource, observed, now=self._now())
-                binding = update_last_copy(resource, replace(observed, binding=binding), now=self._now()).binding
+                observed = replace(observed, replicas=await self.observer.observe(resource))
+                resource, observed = await self.encryption.plan(resource, observed)
+                observed = update_last_copy(resource, observed, now=self.now())
+                binding = update_last_copy(resource, replace(observed, binding=binding), now=self.now()).binding
                 target = replace(resource, binding=binding)
                 if binding is None:
                     target = reset_encryption(target)
                 elif resource.binding is None:
                     target = recover_encryption(target, observed.replicas)
                 plan += await self._plan_children(target, topic_id, check)
-                observed, restore_plan = await self._restore.plan(resource, observed)
+                observed, restore_plan = await self.restore.plan(resource, observed)
                 plan += restore_plan
                 problem = observed.problem
         except (KubeUnavailable, KubeRefused) as error:
@@ -111,7 +100,7 @@ class DryRun:
 
     async def _plan_children(self, resource: Resource, topic_id: str, check: TopicCheck) -> list[str]:
         try:
-            return await self._children.plan(resource, topic_id=topic_id, check=check)
+            return await self.children.plan(resource, topic_id=topic_id, check=check)
         except KubeRefused as error:
             return [str(error)]
 

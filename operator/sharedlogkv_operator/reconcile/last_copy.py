@@ -4,7 +4,7 @@
 """
 
 from collections.abc import Callable
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime
 
 from msgspec import structs
@@ -27,26 +27,16 @@ from sharedlogkv_operator.reconcile.schedule import SOON_SECONDS
 from sharedlogkv_operator.reconcile.upgrade import UpgradeGate
 
 
+@dataclass(frozen=True)
 class LastCopyStep:
-    """Keeps no state of its own. All stores share it."""
+    """Keeps no state of its own. All stores share it. `default_image` is for stores without `spec.image`."""
 
-    def __init__(
-        self,
-        kube: KubeClient,
-        observer: ReplicaObserver,
-        replica_client: ReplicaClient,
-        upgrades: UpgradeGate,
-        *,
-        default_image: str,
-        now: Callable[[], datetime],
-    ) -> None:
-        """Create the step. `default_image` is for stores without `spec.image`."""
-        self._kube = kube
-        self._observer = observer
-        self._replica_client = replica_client
-        self._upgrades = upgrades
-        self._default_image = default_image
-        self._now = now
+    kube: KubeClient
+    observer: ReplicaObserver
+    replica_client: ReplicaClient
+    upgrades: UpgradeGate
+    default_image: str
+    now: Callable[[], datetime]
 
     async def record(self, resource: Resource, outcome: Outcome) -> tuple[Resource, Outcome]:
         """Write a change of `lastCopy` to the status before any step acts on it.
@@ -55,10 +45,10 @@ class LastCopyStep:
             KubeUnavailable, KubeRefused, ResourceGone: the status can't be written.
         """
         before = outcome.binding and outcome.binding.last_copy
-        outcome = update_last_copy(resource, outcome, now=self._now())
+        outcome = update_last_copy(resource, outcome, now=self.now())
         if outcome.binding is not None and outcome.binding.last_copy != before:
             status = {**resource.status, "topic": outcome.binding.to_json()}
-            resource = resource.after_write(await self._kube.write_status(resource.identity, status))
+            resource = resource.after_write(await self.kube.write_status(resource.identity, status))
         return resource, outcome
 
     async def back_up(self, resource: Resource, outcome: Outcome) -> Outcome:
@@ -77,14 +67,14 @@ class LastCopyStep:
             return outcome  # `BackedUp` says what to set, and the Job starts then.
         name = name_loss_job(identity, last_copy.since)
         try:
-            cron_job = await self._kube.get_child("CronJob", identity.namespace, identity.name)
+            cron_job = await self.kube.get_child("CronJob", identity.namespace, identity.name)
             if cron_job is None or not is_owned(cron_job, identity):
                 return outcome  # `BackedUp` has the cause.
-            if await self._kube.get_child("Job", identity.namespace, name, fresh=True) is None:
-                if await self._upgrades.find_halt(resource):
-                    resource = self._upgrades.keep_image(resource)
-                job = build_loss_job(resource, backup, cron_job, name=name, default_image=self._default_image)
-                await self._kube.apply_child(job)
+            if await self.kube.get_child("Job", identity.namespace, name, fresh=True) is None:
+                if await self.upgrades.find_halt(resource):
+                    resource = self.upgrades.keep_image(resource)
+                job = build_loss_job(resource, backup, cron_job, name=name, default_image=self.default_image)
+                await self.kube.apply_child(job)
         except (KubeRefused, KubeUnavailable) as error:
             problem = f"the backup of the last copy has not started: {error}"
             return replace(outcome, backup_problem=problem, requeue_seconds=SOON_SECONDS)
@@ -108,6 +98,6 @@ class LastCopyStep:
         return replace(outcome, events=(*outcome.events, event), finished_annotations=finished)
 
     async def _send(self, resource: Resource, address: str) -> bool:
-        if problem := await self._observer.send(resource.identity, address, self._replica_client.accept_loss):
+        if problem := await self.observer.send(resource.identity, address, self.replica_client.accept_loss):
             log.warning("a replica has not heard of an accepted loss", resource=resource.identity.key, error=problem)
         return not problem

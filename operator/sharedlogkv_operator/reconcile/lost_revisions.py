@@ -6,7 +6,7 @@ store is left out, because only the program that writes the topic could skip rev
 
 import asyncio
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import partial
 from typing import Final
@@ -62,25 +62,16 @@ class _Memory:
     early_end_since: datetime | None = None
 
 
+@dataclass(frozen=True)
 class LostRevisionsStep:
     """Runs after the replicas were observed. It raises no error: a failed request is repeated in the next pass."""
 
-    def __init__(
-        self,
-        kube: KubeClient,
-        kafka: KafkaAccess,
-        observer: ReplicaObserver,
-        replica_client: ReplicaClient,
-        *,
-        now: Callable[[], datetime],
-    ) -> None:
-        """Create the step. All stores share it."""
-        self._kube = kube
-        self._kafka = kafka
-        self._observer = observer
-        self._replica_client = replica_client
-        self._now = now
-        self._memories: dict[tuple[str, str], _Memory] = {}
+    kube: KubeClient
+    kafka: KafkaAccess
+    observer: ReplicaObserver
+    replica_client: ReplicaClient
+    now: Callable[[], datetime]
+    _memories: dict[tuple[str, str], _Memory] = field(default_factory=dict)
 
     async def reconcile(self, resource: Resource, outcome: Outcome) -> Outcome:
         """Add the log's progress and a pending skip to the outcome. The replicas of a paused store get no report."""
@@ -118,7 +109,7 @@ class LostRevisionsStep:
         if outcome.topic is None or outcome.topic.reason not in TOPIC_USABLE:
             return False  # Another topic may have the name.
         try:
-            async with self._kafka.borrow(resource) as admin:
+            async with self.kafka.borrow(resource) as admin:
                 end = await admin.read_end_offset(resource.spec.topic.name)
         except (KafkaBusy, KafkaRefused, KafkaUnavailable, KubeRefused, KubeUnavailable):
             return False
@@ -126,8 +117,8 @@ class LostRevisionsStep:
 
     def _confirm(self, memory: _Memory, ends_early: bool) -> bool:
         """Return True once the log has ended early in each pass during `EARLY_END_GRACE`."""
-        since = memory.early_end_since or self._now()
-        is_confirmed = ends_early and self._now() - since >= EARLY_END_GRACE
+        since = memory.early_end_since or self.now()
+        is_confirmed = ends_early and self.now() - since >= EARLY_END_GRACE
         memory.early_end_since = since if ends_early and not is_confirmed else None
         return is_confirmed
 
@@ -138,10 +129,10 @@ class LostRevisionsStep:
         if not binding.skips_after_rollout:
             return binding
         try:
-            pods = await self._kube.list_pods(resource.identity.namespace, build_selector_text(resource.identity))
+            pods = await self.kube.list_pods(resource.identity.namespace, build_selector_text(resource.identity))
         except (KubeRefused, KubeUnavailable):
             return binding
-        if may_have_old_keys(pods, binding, now=self._now()):
+        if may_have_old_keys(pods, binding, now=self.now()):
             return binding
         return add_pending_skip(structs.replace(binding, skips_after_rollout=False), read_progress(writer).revision)
 
@@ -175,8 +166,8 @@ class LostRevisionsStep:
         """Report to all replicas, because each may write next. Return the problem if no replica has accepted."""
         if not addresses:
             return NO_RECIPIENT
-        command = partial(self._replica_client.report_lost_revisions, through=revision)
-        problems = await asyncio.gather(*(self._observer.send(resource.identity, ip, command) for ip in addresses))
+        command = partial(self.replica_client.report_lost_revisions, through=revision)
+        problems = await asyncio.gather(*(self.observer.send(resource.identity, ip, command) for ip in addresses))
         return problems[0] if all(problems) else ""
 
 

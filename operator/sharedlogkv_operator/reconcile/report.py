@@ -1,7 +1,7 @@
 """The last step of a pass: writes the status and posts the events."""
 
 from collections.abc import Callable
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime
 
 from sharedlogkv.api.reasons import Reason
@@ -29,39 +29,30 @@ from sharedlogkv_operator.core.topic.last_copy import find_hold
 from sharedlogkv_operator.logs import log
 
 
+@dataclass(frozen=True)
 class Reporter:
-    """Writes statuses and events. A failed write of a status raises `KubeUnavailable` or `KubeRefused`."""
+    """Writes statuses and events. A failed write of a status raises `KubeUnavailable` or `KubeRefused`.
 
-    def __init__(
-        self,
-        kube: KubeClient,
-        *,
-        scaling_registry: ScalingRegistry,
-        instance: str,
-        now: Callable[[], datetime],
-        lease: tuple[str, str] | None = None,
-    ) -> None:
-        """Create a reporter.
+    Attributes:
+        kube: the API server.
+        scaling_registry: the autoscaler's latest decisions.
+        instance: the name of this process, for events.
+        now: returns the current time in UTC.
+        lease: namespace and name of the operator's Lease, if it has one.
+    """
 
-        Args:
-            kube: the API server.
-            scaling_registry: the autoscaler's latest decisions.
-            instance: the name of this process, for events.
-            now: returns the current time in UTC.
-            lease: namespace and name of the operator's Lease, if it has one.
-        """
-        self._kube = kube
-        self._scaling_registry = scaling_registry
-        self._instance = instance
-        self._now = now
-        self._lease = lease
+    kube: KubeClient
+    scaling_registry: ScalingRegistry
+    instance: str
+    now: Callable[[], datetime]
+    lease: tuple[str, str] | None = None
 
     async def acknowledge(self, resource: Resource) -> Resource:
         """Show in the status that work on a new generation has begun. Return the updated resource."""
         if resource.status.get("observedGeneration") == resource.identity.generation:
             return resource
-        status = build_progressing_status(resource, now=self._now())
-        written = await self._kube.write_status(resource.identity, status)
+        status = build_progressing_status(resource, now=self.now())
+        written = await self.kube.write_status(resource.identity, status)
         return resource.after_write(written)
 
     async def conclude(self, resource: PartialResource, outcome: Outcome) -> tuple[JsonObject, tuple[Condition, ...]]:
@@ -70,14 +61,14 @@ class Reporter:
         Returns:
             The new status, and its conditions.
         """
-        now = self._now()
+        now = self.now()
         scaling = self._find_scaling(resource, pause=outcome.pause or _describe_hold(resource, outcome))
         conditions = (*derive_conditions(resource, outcome, now=now), *scaling.conditions)
         status = build_status(resource, outcome, conditions, now=now)
         if scaling.status is not None:
             status["scaling"] = scaling.status
         if status != resource.status:
-            await self._kube.write_status(resource.identity, status)
+            await self.kube.write_status(resource.identity, status)
         await self.post(resource.identity, derive_events(parse_conditions(resource.raw), conditions, outcome.events))
         return status, conditions
 
@@ -86,14 +77,14 @@ class Reporter:
         body, identity, key = resource.raw, resource.identity, resource.identity.key
         mode = resource.spec.autoscaling.mode if isinstance(resource, Resource) else ScalingMode.NONE
         if mode is not ScalingMode.BUILT_IN or identity.deletion_time is not None:
-            self._scaling_registry.forget(key)
+            self.scaling_registry.forget(key)
             if isinstance(resource, Resource) and resource.spec.is_load_observed and pause is None:
-                self._scaling_registry.register(key, is_autoscaled=False)  # its clients still move
+                self.scaling_registry.register(key, is_autoscaled=False)  # its clients still move
             return NO_SCALING
         if (halt := pause or _find_suspension(resource)) is not None:
-            self._scaling_registry.forget(key)
+            self.scaling_registry.forget(key)
             return build_halt_report(halt, parse_scaling(body))
-        if (report := self._scaling_registry.register(key)) is not None:
+        if (report := self.scaling_registry.register(key)) is not None:
             return report
         # The autoscaler has not decided yet. Keep its conditions, unless they describe a pause that has ended.
         before = parse_conditions(body)
@@ -106,18 +97,18 @@ class Reporter:
         for event in events:
             write_log = log.warning if event.is_warning else log.info
             write_log("a resource changed", resource=identity.key, reason=event.reason, text=event.message)
-            await self._send(identity, build_event(event, identity, now=self._now(), instance=self._instance))
+            await self._send(identity, build_event(event, identity, now=self.now(), instance=self.instance))
 
     async def post_for_operator(self, identity: Identity, event: Event) -> None:
         """Post a store's event for the operator's Lease, where it outlives the store's namespace."""
-        if self._lease is not None:
+        if self.lease is not None:
             event = replace(event, message=f"{constants.KIND} {identity.key}: {event.message}")
-            manifest = build_event(event, identity, now=self._now(), instance=self._instance)
-            await self._send(identity, move_to_lease(manifest, *self._lease))
+            manifest = build_event(event, identity, now=self.now(), instance=self.instance)
+            await self._send(identity, move_to_lease(manifest, *self.lease))
 
     async def _send(self, identity: Identity, event: Manifest) -> None:
         try:
-            await self._kube.post_event(event)
+            await self.kube.post_event(event)
         except (KubeUnavailable, KubeRefused) as error:
             log.warning("an event was not posted", resource=identity.key, reason=event["reason"], error=str(error))
 

@@ -18,6 +18,7 @@ the lock from the new call.
 import asyncio
 import functools
 from collections.abc import Callable
+from dataclasses import dataclass, field
 from typing import Final, NamedTuple, final
 
 from sharedlogkv_replica.aio import clock
@@ -97,10 +98,11 @@ def read_when_admitted(
 
 
 @final
+@dataclass(eq=False, repr=False)
 class Waiter:
     """One call that waits until its key is the first in the line.
 
-    Args:
+    Attributes:
         service: the service.
         runner: carries out the reads.
         call: the call.
@@ -109,53 +111,43 @@ class Waiter:
         lost: the status of the call if its key is deleted while it waits.
     """
 
-    def __init__(
-        self,
-        service: Service,
-        runner: Runner,
-        call: RpcCall,
-        name: bytes,
-        *,
-        on_first: Callable[[Place, Revision], None],
-        lost: errors.Status,
-    ) -> None:
-        self._service = service
-        self._runner = runner
-        self._call = call
-        self._name = name
-        self._on_first = on_first
-        self._lost = lost
-        self._place: Place | None = None  # set while this call is responsible for the key
-        self._watchers: list[Watcher] = []
+    service: Service
+    runner: Runner
+    call: RpcCall
+    name: bytes
+    on_first: Callable[[Place, Revision], None]
+    lost: errors.Status
+    _place: Place | None = None  # set while this call is responsible for the key
+    _watchers: list[Watcher] = field(default_factory=list)
 
     def enter(self, lease: int, value: bytes) -> None:
         """Put the key, and wait. `lease` is 0 if the client has none."""
-        self._call.on_cancel = self._leave
+        self.call.on_cancel = self._leave
         if lease:
             self._put(lease_id_of(lease), value)
         else:
             grant = GrantLease(create_lease_id(), DEFAULT_TTL_SECONDS)
-            require_branch_rights(self._service.guard, self._call, self._build_entry(grant.lease, value))
-            self._runner.write(self._call, grant, lambda *_: self._put(grant.lease, value))
+            require_branch_rights(self.service.guard, self.call, self._build_entry(grant.lease, value))
+            self.runner.write(self.call, grant, lambda *_: self._put(grant.lease, value))
 
     def _build_entry(self, lease: LeaseId, value: bytes) -> Branch:
-        key = b"%b/%x" % (self._name, lease_number(lease))
+        key = b"%b/%x" % (self.name, lease_number(lease))
         return Branch(
-            then=(Update(key, value, lease), Range(key, keys_only=True), select_first(self._name, keys_only=True))
+            then=(Update(key, value, lease), Range(key, keys_only=True), select_first(self.name, keys_only=True))
         )
 
     def _put(self, lease: LeaseId, value: bytes) -> None:
         """Put the key. `Runner` would drop the result if the call ends first, but `_leave` needs it for the removal."""
-        write = self._service.writes.check(self._call, Transaction((self._build_entry(lease, value),)))
+        write = self.service.writes.check(self.call, Transaction((self._build_entry(lease, value),)))
         finish = functools.partial(self._finish_put, lease, write, clock.monotonic())
-        self._service.writes.send(write).add_done_callback(finish)
-        self._call.is_working = True
+        self.service.writes.send(write).add_done_callback(finish)
+        self.call.is_working = True
 
     def _finish_put(self, lease: LeaseId, write: CheckedWrite, began_at: float, future: FutureLike) -> None:
-        call = self._call
+        call = self.call
         call.is_working = False
         try:
-            result = self._service.writes.take_result(call, future, began_at=began_at, write=write)
+            result = self.service.writes.take_result(call, future, began_at=began_at, write=write)
         except ReplicaError as error:
             call.cancel(errors.build_error(LEASE_NOT_FOUND) if isinstance(error, LeaseNotFound) else error)
             return
@@ -170,13 +162,13 @@ class Waiter:
         if call.is_ended:
             self._leave()
         elif is_first:
-            call.run(functools.partial(self._on_first, place, result.revision))
+            call.run(functools.partial(self.on_first, place, result.revision))
         else:
             call.run(functools.partial(self._look_ahead, place))
 
     def _look_ahead(self, place: Place) -> None:
         self._close_watchers()
-        prefix = self._name + b"/"
+        prefix = self.name + b"/"
         previous = Range(
             prefix,
             prefix_end(prefix),
@@ -187,19 +179,19 @@ class Waiter:
             max_create_revision=place.create_revision - 1,
         )
         branch = Branch(then=(Range(place.key, keys_only=True), previous))
-        read_when_admitted(self._runner, self._call, branch, functools.partial(self._decide, place))
+        read_when_admitted(self.runner, self.call, branch, functools.partial(self._decide, place))
 
     def _decide(self, place: Place, call: RpcCall, result: BranchResult) -> None:
         own, previous = take_item(result.steps[0]), take_item(result.steps[1])
         if own is None or parse_rev(own[1])[1] != place.create_revision:
             self._place = None
-            raise errors.build_error(self._lost)
+            raise errors.build_error(self.lost)
         if previous is None:
-            self._on_first(place, result.revision)
+            self.on_first(place, result.revision)
             return
         try:
             for key in (previous[0], place.key):
-                watcher = self._service.watches.open_whole(
+                watcher = self.service.watches.open_whole(
                     call, (key, key_end(key)), after=result.revision, with_previous=False
                 )
                 self._watchers.append(watcher)
@@ -228,7 +220,7 @@ class Waiter:
 
     def _remove(self, place: Place, deadline: float) -> None:
         """Delete the key unless another call has written it. A repetition is harmless."""
-        loop, writes = asyncio.get_running_loop(), self._service.writes
+        loop, writes = asyncio.get_running_loop(), self.service.writes
         is_unchanged = Compare(place.key, ONE_KEY, CompareTarget.MOD, Relation.EQUAL, place.mod_revision)
 
         def try_again() -> None:
@@ -244,7 +236,7 @@ class Waiter:
                 try_again()
 
         try:
-            write = writes.check(self._call, Transaction((Branch((is_unchanged,), (DeleteRange(place.key),)),)))
+            write = writes.check(self.call, Transaction((Branch((is_unchanged,), (DeleteRange(place.key),)),)))
             writes.send(write).add_done_callback(finish)
         except AccessDenied:
             return  # the key ends with its lease

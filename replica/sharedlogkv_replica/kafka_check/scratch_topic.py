@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Mapping
 from contextlib import suppress
+from dataclasses import dataclass, field
 
 from sharedlogkv.kafka.topic_creation import Creation, complete_topic, create_topic, select_topic_defaults
 from sharedlogkv.kafka.topic_settings import (
@@ -20,6 +21,7 @@ from sharedlogkv_replica.kafka_check.results import Outcome, Result
 from sharedlogkv_replica.log.kafka.topic_settings import parse_topic_id
 
 
+@dataclass(eq=False, repr=False)
 class ScratchTopic:
     """Treats a topic as the operator does. Each check returns its result, or raises the cause of its failure.
 
@@ -27,36 +29,27 @@ class ScratchTopic:
         creation: the creation of the topic, which no cancellation ends; None before it has begun.
     """
 
-    def __init__(
-        self,
-        admin: TopicAdmin,
-        topic: str,
-        *,
-        replication_factor: int | None,
-        min_in_sync_replicas: int | None,
-        declared: Mapping[str, str],
-    ) -> None:
-        self._admin = admin
-        self._topic = topic
-        self._replication_factor = replication_factor
-        self._min_in_sync_replicas = min_in_sync_replicas
-        self._declared = declared
-        self._copies = settings.Copies(1, 1)
-        self._refusals: Mapping[str, str] = {}
-        self.creation: asyncio.Task[Creation] | None = None
+    admin: TopicAdmin
+    topic: str
+    replication_factor: int | None
+    min_in_sync_replicas: int | None
+    declared: Mapping[str, str]
+    creation: asyncio.Task[Creation] | None = None
+    _copies: settings.Copies = field(default_factory=lambda: settings.Copies(1, 1))
+    _refusals: Mapping[str, str] = field(default_factory=dict)
 
     async def check_creation(self, *, brokers: int) -> Result:
         """Create the topic."""
         self._copies = settings.choose_copies(
-            brokers, replication_factor=self._replication_factor, min_in_sync_replicas=self._min_in_sync_replicas
+            brokers, replication_factor=self.replication_factor, min_in_sync_replicas=self.min_in_sync_replicas
         )
         factor = self._copies.replication_factor
         if factor > brokers:
             raise LogRefused(
                 f"the replication factor {factor} needs {factor} brokers, not {brokers}; add brokers, or lower it"
             )
-        defaults = select_topic_defaults(await self._admin.describe_broker_config())
-        self.creation = asyncio.create_task(create_topic(self._admin.create, factor, self._config, defaults=defaults))
+        defaults = select_topic_defaults(await self.admin.describe_broker_config())
+        self.creation = asyncio.create_task(create_topic(self.admin.create, factor, self._config, defaults=defaults))
         try:
             created = await asyncio.shield(self.creation)  # After a cancellation, the clean-up needs the outcome.
         except TopicExists as error:
@@ -68,7 +61,7 @@ class ScratchTopic:
                 f"one partition, {CLEANUP_POLICY}={self._config[CLEANUP_POLICY]} and the replication factor {factor}"
             )
             raise LogRefused(f"{error}; Kafka must accept {least}, or choose another --replication-factor") from error
-        text = f"the scratch topic {self._topic} is created (ACL Create)"
+        text = f"the scratch topic {self.topic} is created (ACL Create)"
         if created.refusals:
             text += f", though not at the first attempt: {'; '.join(created.refusals)}"
         return Result("create", Outcome.OK, text)
@@ -79,8 +72,8 @@ class ScratchTopic:
 
     async def check_id(self) -> str:
         """Read the topic's id."""
-        topic = await self._admin.describe()
-        return f"the topic has the id {parse_topic_id(self._topic, topic.topic_id)} (ACL Describe)"
+        topic = await self.admin.describe()
+        return f"the topic has the id {parse_topic_id(self.topic, topic.topic_id)} (ACL Describe)"
 
     async def check_alteration(self) -> Result | str:
         """Complete the settings as the operator does. Then set one to the value that it has, to test the right."""
@@ -88,17 +81,17 @@ class ScratchTopic:
         sent = self.creation.result().config
         with suppress(LogRefused):  # The check of the settings reports that they can't be read.
             self._refusals = await complete_topic(
-                self._admin.alter,
-                self._admin.describe_config,
+                self.admin.alter,
+                self.admin.describe_config,
                 self._config,
-                reported=await self._admin.describe_config(),
+                reported=await self.admin.describe_config(),
                 replication_factor=await self._count_copies(),
                 sent=sent,
                 refusals=(LogRefused,),
             )
         name = TIMESTAMP_TYPE if TIMESTAMP_TYPE in sent else CLEANUP_POLICY  # some services fix the latter at creation
         try:
-            await self._admin.alter({name: sent[name]})
+            await self.admin.alter({name: sent[name]})
         except LogRefused as error:
             text = f"{error}; otherwise you must maintain the topic's settings yourself"
             return Result("alter", Outcome.WARNING, text)
@@ -107,7 +100,7 @@ class ScratchTopic:
     async def check_settings(self) -> Result:
         """Judge the settings that the topic has now."""
         known = await self._read_known_config()
-        return settings.judge_settings(self._topic, known, copies=self._copies, refusals=self._refusals)
+        return settings.judge_settings(self.topic, known, copies=self._copies, refusals=self._refusals)
 
     async def check_copies(self) -> Result:
         """Judge the replication factor and `min.insync.replicas`."""
@@ -115,8 +108,8 @@ class ScratchTopic:
         return settings.judge_copies(self._copies, replication_factor=factor, known=known)
 
     async def _count_copies(self) -> int:
-        topic = await self._admin.describe()
+        topic = await self.admin.describe()
         return min(len(partition.replicas) for partition in topic.partitions.values())
 
     async def _read_known_config(self) -> KnownConfig:
-        return merge_declared(await self._admin.describe_config(), self._declared)
+        return merge_declared(await self.admin.describe_config(), self.declared)

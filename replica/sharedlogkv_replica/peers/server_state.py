@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable
+from dataclasses import dataclass, field
 from typing import Protocol
 
 from sharedlogkv_replica.aio.listener import Listener
@@ -37,14 +38,13 @@ class AcceptedPeer(Protocol):
         """Close the connection at once."""
 
 
+@dataclass(eq=False, repr=False)
 class PeerServerState:
     """The leader that answers the peers, and the list of their connections.
 
-    Args:
+    Attributes:
         identify: returns the current identity of this replica. Raises `PeerRefused` if there is no secret or no log
             yet.
-
-    Attributes:
         leader: carries out the requests.
         donor: takes snapshots for new replicas; None if there is no state to copy.
         summarize_map: returns the summary of this replica's map.
@@ -57,36 +57,23 @@ class PeerServerState:
         connections: the port and its open connections.
     """
 
-    def __init__(
-        self,
-        leader: Leader,
-        *,
-        on_report: Callable[[str, PeerReport], None],
-        identify: Callable[[], PeerIdentity],
-        frame_limit_bytes: int,
-        limits: PeerLimits,
-        counters: PeerCounters,
-        on_peer_lost: Callable[[], None] = lambda: None,
-        donor: SnapshotDonor | None = None,
-        summarize_map: Callable[[], MapSummary] = MapSummary,
-    ) -> None:
-        self.leader = leader
-        self.donor = donor
-        self.summarize_map = summarize_map
-        self.on_report = on_report
-        self.on_peer_lost = on_peer_lost
-        self.limits = limits
-        self.counters = counters
-        self.frame_limit_bytes = frame_limit_bytes
-        self.stopping = False
-        self._identify = identify
-        self.connections: Listener[AcceptedPeer] = Listener()
-        self._unauthenticated: set[AcceptedPeer] = set()
-        self._tasks: set[asyncio.Task[None]] = set()
+    leader: Leader
+    on_report: Callable[[str, PeerReport], None]
+    identify: Callable[[], PeerIdentity]
+    frame_limit_bytes: int
+    limits: PeerLimits
+    counters: PeerCounters
+    on_peer_lost: Callable[[], None] = lambda: None
+    donor: SnapshotDonor | None = None
+    summarize_map: Callable[[], MapSummary] = MapSummary
+    stopping: bool = False
+    connections: Listener[AcceptedPeer] = field(default_factory=Listener)
+    _unauthenticated: set[AcceptedPeer] = field(default_factory=set)
+    _tasks: set[asyncio.Task[None]] = field(default_factory=set)
 
     def begin_handshake(self) -> ServerHandshake:
         """Return a new handshake."""
-        return ServerHandshake(self._identify)
+        return ServerHandshake(self.identify)
 
     def enter(self, connection: AcceptedPeer) -> bool:
         """Register a new connection. Return False if too many are open, or too many are still in the handshake."""

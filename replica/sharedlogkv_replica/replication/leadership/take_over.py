@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Final, final
 
 from sharedlogkv_replica.core.leadership.ownership import OwnershipTracker
@@ -19,22 +20,15 @@ So a request that was withdrawn has no effect later."""
 
 
 @final
+@dataclass(eq=False, repr=False)
 class TakeOver:
     """Checks a request, and withdraws it after some time. The committer appends the record that carries it out."""
 
-    def __init__(
-        self,
-        follower: Follower,
-        ownership: OwnershipTracker,
-        write_mode: WriteMode,
-        *,
-        require_ready: Callable[[], None],
-    ) -> None:
-        self._follower = follower
-        self._ownership = ownership
-        self._write_mode = write_mode
-        self._require_ready = require_ready
-        self._timer: asyncio.TimerHandle | None = None
+    follower: Follower
+    ownership: OwnershipTracker
+    write_mode: WriteMode
+    require_ready: Callable[[], None]
+    _timer: asyncio.TimerHandle | None = None
 
     def request(self, store_id: str) -> None:
         """Take over the store `store_id` from its owner as soon as possible.
@@ -45,28 +39,28 @@ class TakeOver:
             NotReady: the log was not read to its end yet.
             TakeOverRefused: the log has no such store, it is an incomplete copy, or another program writes to it.
         """
-        if self._follower.copy_problem:
-            raise TakeOverRefused(self._follower.copy_problem)
-        if not self._follower.state.has_map:
-            self._require_ready()
-        current = self._ownership.current
-        if self._write_mode is WriteMode.READ_ONLY:
+        if self.follower.copy_problem:
+            raise TakeOverRefused(self.follower.copy_problem)
+        if not self.follower.state.has_map:
+            self.require_ready()
+        current = self.ownership.current
+        if self.write_mode is WriteMode.READ_ONLY:
             raise TakeOverRefused("a store with writeMode ReadOnly needs no take-over")
         if current is None or current.store_id != store_id:
             found = "names no owner" if current is None else f"has the store {current.store_id}"
             raise TakeOverRefused(f"there is no store {store_id} to take over; the log {found}")
-        if self._ownership.refusal is None:
+        if self.ownership.refusal is None:
             raise TakeOverRefused("the log already belongs to this replica's store")
         if self._timer is not None:
             self._timer.cancel()
-        elif self._follower.quiet_seconds < QUIET_SECONDS:
+        elif self.follower.quiet_seconds < QUIET_SECONDS:
             raise TakeOverRefused(
-                f"the log got a record {self._follower.quiet_seconds:.0f} s ago; stop the other store, or the program "
+                f"the log got a record {self.follower.quiet_seconds:.0f} s ago; stop the other store, or the program "
                 f"that copies the log, and wait for {QUIET_SECONDS:g} s"
             )
-        self._ownership.request_take_over(store_id)
+        self.ownership.request_take_over(store_id)
         self._timer = asyncio.get_running_loop().call_later(TAKE_OVER_SECONDS, self._end)
 
     def _end(self) -> None:
         self._timer = None
-        self._ownership.request_take_over(None)
+        self.ownership.request_take_over(None)

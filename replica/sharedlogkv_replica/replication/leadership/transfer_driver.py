@@ -17,6 +17,7 @@ This module decides only when the leader resigns, and in whose favor. The electi
 
 import asyncio
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
 
 from sharedlogkv_replica.aio.completion import fail
 from sharedlogkv_replica.core.control_records import Resignation, ResignationCause
@@ -29,10 +30,11 @@ from sharedlogkv_replica.replication.leadership.leader import HandoverNotice, Pe
 from sharedlogkv_replica.replication.leadership.prepared_handover import PreparedHandover
 
 
+@dataclass(eq=False, repr=False)
 class TransferDriver:
     """The transfers and resignations of one replica. `ElectionDriver` is its only caller.
 
-    Args:
+    Attributes:
         committer: appends the resignations.
         handover: waits for the successor.
         name: name of this replica.
@@ -42,38 +44,23 @@ class TransferDriver:
         rank_standbys: returns the eligible peers, the best successor first.
         find_report: returns the last report of one of these peers.
         on_stopped: called once the election knows that this replica stops.
-
-    Attributes:
         is_stopping: True after `stop`.
     """
 
-    def __init__(
-        self,
-        committer: LeaderCommitter,
-        handover: PreparedHandover,
-        *,
-        name: str,
-        choice: Choice,
-        distance: Distance,
-        dispatch: Callable[[events.ElectionEvent], object],
-        rank_standbys: Callable[[], Sequence[str]],
-        find_report: Callable[[str], PeerReport],
-        on_stopped: Callable[[], None],
-    ) -> None:
-        self._committer = committer
-        self._handover = handover
-        self._name = name
-        self._choice = choice
-        self._distance = distance
-        self._dispatch = dispatch
-        self._rank_standbys = rank_standbys
-        self._find_report = find_report
-        self._on_stopped = on_stopped
-        self.is_stopping = False
-        self._transfers: list[asyncio.Future[None]] = []
-        self._request: tuple[str, ResignationCause] | None = None  # the arguments of the last `_begin_handover`
-        self._cause = ResignationCause.INELIGIBLE  # of the next resignation; it differs only within `_resign`
-        self._resignation: Resignation | None = None  # in flight
+    committer: LeaderCommitter
+    handover: PreparedHandover
+    name: str
+    choice: Choice
+    distance: Distance
+    dispatch: Callable[[events.ElectionEvent], object]
+    rank_standbys: Callable[[], Sequence[str]]
+    find_report: Callable[[str], PeerReport]
+    on_stopped: Callable[[], None]
+    is_stopping: bool = False
+    _transfers: list[asyncio.Future[None]] = field(default_factory=list)
+    _request: tuple[str, ResignationCause] | None = None  # the arguments of the last `_begin_handover`
+    _cause: ResignationCause = ResignationCause.INELIGIBLE  # of the next resignation; it differs only within `_resign`
+    _resignation: Resignation | None = None  # in flight
 
     # --- requests ---
 
@@ -87,18 +74,18 @@ class TransferDriver:
             LogUnavailable, OutcomeUnknown, LogRefused: the resignation could not be written.
         """
         resigned: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        eligible = self._rank_standbys()
-        if self._committer.term is None or self.is_stopping:
+        eligible = self.rank_standbys()
+        if self.committer.term is None or self.is_stopping:
             fail(resigned, NoLeader("this replica does not lead, so it can't transfer the leadership"))
-        elif self._handover.successor and cause is not ResignationCause.CHOSEN:
+        elif self.handover.successor and cause is not ResignationCause.CHOSEN:
             fail(resigned, NoLeader("this replica already hands over"))
-        elif successor == self._name:
+        elif successor == self.name:
             self._cancel_transfer()
-            self._choice.choose(successor)
+            self.choice.choose(successor)
             resigned.set_result(None)  # it already leads
         elif not eligible or (successor and successor not in eligible):
             fail(resigned, NoStandby(f"eligible to lead: {', '.join(eligible) or 'no other replica'}"))
-        elif self._handover.successor and (successor, cause) == self._request:
+        elif self.handover.successor and (successor, cause) == self._request:
             self._transfers.append(resigned)
         else:
             self._cancel_transfer()
@@ -110,7 +97,7 @@ class TransferDriver:
         """Transfer the leadership if this replica has it, and never claim it again. A transfer in progress goes on."""
         if not self.is_stopping:
             self.is_stopping = True
-            if not self._handover.successor:
+            if not self.handover.successor:
                 self._begin_handover("", ResignationCause.INELIGIBLE)
 
     def resign_now(self, successor: str, cause: ResignationCause) -> None:
@@ -123,15 +110,15 @@ class TransferDriver:
     def send_resignation(self, effect: events.SendResignation) -> None:
         """Append the resignation, with its cause. The election also resigns by itself if it is no longer eligible."""
         self._resignation = Resignation(effect.term, effect.claim, effect.successor, self._cause)
-        self._committer.resign(self._resignation)
+        self.committer.resign(self._resignation)
 
     def on_resigned(self, error: ReplicaError | None) -> None:
         """See `CommitterCallbacks`."""
         resignation, self._resignation = self._resignation, None
         if isinstance(error, Fenced):
-            is_sent = resignation is not None and self._handover.pass_on(resignation)
+            is_sent = resignation is not None and self.handover.pass_on(resignation)
             error = None if is_sent else NoLeader(f"another replica has claimed the log meanwhile: {error}")
-        self._dispatch(events.ResignationAcknowledged() if error is None else events.ResignationFailed())
+        self.dispatch(events.ResignationAcknowledged() if error is None else events.ResignationFailed())
         self._end_transfers(error)
 
     # --- the steps of a transfer ---
@@ -142,7 +129,7 @@ class TransferDriver:
         successor = named or self._choose_successor()
 
         def resign(is_prepared: bool) -> None:
-            if is_prepared or (cause is ResignationCause.CHOSEN and named in self._rank_standbys()):
+            if is_prepared or (cause is ResignationCause.CHOSEN and named in self.rank_standbys()):
                 self._resign(successor, cause)
             elif not named:
                 self._resign(self._choose_successor(avoid=successor), cause)
@@ -151,24 +138,24 @@ class TransferDriver:
                 if self.is_stopping:
                     self._resign(self._choose_successor(avoid=successor), ResignationCause.INELIGIBLE)
 
-        term = self._committer.term
-        if term is not None and successor and (report := self._find_report(successor)).takes_notices:
+        term = self.committer.term
+        if term is not None and successor and (report := self.find_report(successor)).takes_notices:
             notice = HandoverNotice(term, successor, report.donor_address)
-            self._handover.begin(notice, resign, extra_seconds=self._distance.extra_seconds)
+            self.handover.begin(notice, resign, extra_seconds=self.distance.extra_seconds)
         else:
             self._resign(successor, cause)
 
     def _choose_successor(self, *, avoid: str = "") -> str:
         """Return the best standby, `avoid` only if it is the last one; an empty name if there is none."""
-        return min(self._rank_standbys(), key=lambda name: name == avoid, default="")
+        return min(self.rank_standbys(), key=lambda name: name == avoid, default="")
 
     def _resign(self, successor: str, cause: ResignationCause) -> None:
         self._cause = cause
         if self.is_stopping:
-            self._dispatch(events.StopRequested(successor))
-            self._on_stopped()
+            self.dispatch(events.StopRequested(successor))
+            self.on_stopped()
         elif successor:
-            self._dispatch(events.TransferRequested(successor))
+            self.dispatch(events.TransferRequested(successor))
         self._cause = ResignationCause.INELIGIBLE
         # A transfer waits only for its own resignation. Another resignation may name another successor.
         if self._resignation is None or self._resignation.cause is ResignationCause.INELIGIBLE:
@@ -176,7 +163,7 @@ class TransferDriver:
             self._end_transfers(lost if successor else NoStandby("eligible to lead: no other replica"))
 
     def _cancel_transfer(self) -> None:
-        self._handover.cancel()
+        self.handover.cancel()
         self._end_transfers(NoLeader("a later transfer of the leadership has replaced this one"))
 
     def _end_transfers(self, error: ReplicaError | None) -> None:

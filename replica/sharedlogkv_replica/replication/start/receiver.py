@@ -7,6 +7,7 @@ would not replay faster.
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing, asynccontextmanager
+from dataclasses import dataclass
 from typing import Final
 
 from sharedlogkv_replica.aio import clock, idle
@@ -44,6 +45,7 @@ def is_too_slow(*, size_bytes: int, received_bytes: int, waited_seconds: float) 
     return rest_seconds > max(size_bytes, received_bytes) / REPLAY_BYTES_PER_SECOND
 
 
+@dataclass(eq=False, repr=False)
 class Receiver:
     """One attempt, from a donor's offer on. After an error, the caller must drop the map.
 
@@ -52,25 +54,15 @@ class Receiver:
         received_bytes: size of the pieces so far.
     """
 
-    def __init__(
-        self,
-        link: DonorLink,
-        offer: SnapshotOffer,
-        loader: SnapshotLoader,
-        *,
-        state: AppliedState,
-        window: IdempotencyWindow,
-        progress: StartProgress,
-    ) -> None:
-        self._link = link
-        self._loader = loader
-        self._state = state
-        self._window = window
-        self._progress = progress
-        self._digest_timeout: asyncio.Timeout | None = None
-        self._waited_seconds = 0.0
-        self.offer = offer
-        self.received_bytes = 0
+    link: DonorLink
+    offer: SnapshotOffer
+    loader: SnapshotLoader
+    state: AppliedState
+    window: IdempotencyWindow
+    progress: StartProgress
+    received_bytes: int = 0
+    _digest_timeout: asyncio.Timeout | None = None
+    _waited_seconds: float = 0.0
 
     @asynccontextmanager
     async def receive(self, tail: AsyncIterator[Batch]) -> AsyncIterator[AsyncIterator[Batch]]:
@@ -84,8 +76,8 @@ class Receiver:
         first = asyncio.ensure_future(anext(tail, None))
         try:
             await self._load()
-            self._progress.enter(Phase.VERIFYING, donor=self._link.name)
-            seconds = DIGEST_SECONDS + len(self._state.store) * DIGEST_SECONDS_PER_KEY
+            self.progress.enter(Phase.VERIFYING, donor=self.link.name)
+            seconds = DIGEST_SECONDS + len(self.state.store) * DIGEST_SECONDS_PER_KEY
             try:
                 async with asyncio.timeout(seconds) as self._digest_timeout, aclosing(_chain(first, tail)) as batches:
                     yield batches
@@ -98,51 +90,51 @@ class Receiver:
     async def _load(self) -> None:
         turn_end_bytes = 0
         try:
-            with self._state.meter.no_garbage_collection():
+            with self.state.meter.no_garbage_collection():
                 while (piece := await self._next_piece()) is not None:
-                    self._loader.add(piece)
+                    self.loader.add(piece)
                     self.received_bytes += len(piece)
-                    self._progress.ratio = self._loader.progress
+                    self.progress.ratio = self.loader.progress
                     self._check_speed()
-                    if self.received_bytes >= turn_end_bytes or self._loader.is_complete:
+                    if self.received_bytes >= turn_end_bytes or self.loader.is_complete:
                         turn_end_bytes = self.received_bytes + TURN_BYTES
                         self._check_memory()
                         idle.note_activity()
                         await asyncio.sleep(0)  # probes and metrics are answered meanwhile
-                self._loader.finish()
+                self.loader.finish()
         except BadSnapshot as error:
             raise StartFailed(Failure.DAMAGED, f"its snapshot is damaged: {error}") from error
         finally:
-            self._link.close()
-        if self._state.position != self.offer.position:
+            self.link.close()
+        if self.state.position != self.offer.position:
             raise StartFailed(Failure.DAMAGED, "its snapshot has another position than it has announced")
 
     async def _next_piece(self) -> memoryview | None:
         asked_at = clock.monotonic()
         try:
             async with asyncio.timeout(PIECE_SECONDS):
-                piece = await self._link.next_piece()
+                piece = await self.link.next_piece()
         except TimeoutError:
             raise StartFailed(Failure.SLOW, f"it has sent nothing for {PIECE_SECONDS:g} s") from None
         self._waited_seconds += clock.monotonic() - asked_at
         return piece
 
     def _check_memory(self) -> None:
-        if self._state.meter.measure(self._state.budget) >= Shortage.CRITICAL:
+        if self.state.meter.measure(self.state.budget) >= Shortage.CRITICAL:
             raise StartFailed(Failure.MEMORY, "its snapshot does not fit the memory limit")
 
     def _check_speed(self) -> None:
-        if not self._loader.is_complete and is_too_slow(
+        if not self.loader.is_complete and is_too_slow(
             size_bytes=self.offer.size_bytes, received_bytes=self.received_bytes, waited_seconds=self._waited_seconds
         ):
             raise StartFailed(Failure.SLOW, "its snapshot arrives more slowly than a replay would take")
 
     def is_verified(self) -> bool:
         """Return whether a digest in the log has matched the state. Raises `StartFailed` if one has not."""
-        check = self._state.digest_check
-        if check.mismatched_at is not None or self._window.check is RequestCheck.DIFFERS:
+        check = self.state.digest_check
+        if check.mismatched_at is not None or self.window.check is RequestCheck.DIFFERS:
             raise StartFailed(Failure.DIFFERS, "its snapshot differs from the digest in the log")
-        if check.matched_at is None or self._window.check is RequestCheck.PENDING:
+        if check.matched_at is None or self.window.check is RequestCheck.PENDING:
             return False
         if self._digest_timeout is not None and not self._digest_timeout.expired():
             self._digest_timeout.reschedule(None)  # the rest of the tail may take as long as a replay
