@@ -24,7 +24,7 @@ from sharedlogkv_replica.errors import PeerRefused
 from sharedlogkv_replica.peers import messages
 from sharedlogkv_replica.peers.handshake import NONCE_BYTES, Challenge, ClientHandshake, Proof, Refusal
 from sharedlogkv_replica.peers.responses import result_of
-from sharedlogkv_replica.replication.leadership.leader import HandoverNotice
+from sharedlogkv_replica.replication.leadership.leader import HandoverNotice, PeerReport
 from sharedlogkv_replica.replication.start.donor import SnapshotDonor
 from sharedlogkv_replica.replication.start.exchange import SnapshotOffer, SnapshotTerms
 from tests.support.log.memory import MemoryBroker
@@ -49,10 +49,10 @@ _FRAMES = [
     Challenge("leader", bytes(NONCE_BYTES), bytes(32), 1024),
     Refusal("log", "another log"),
     [messages.WriteRequest(_TRANSACTION, timeout_seconds=1), messages.ReadIndexRequest()],
-    [messages.LeadershipRequest(Term(1)), messages.ReportRequest(Position(7), eligible=True)],
+    [messages.LeadershipRequest(Term(1)), PeerReport(Position(7), is_eligible=True)],
     [messages.HandOverRequest(Term(1))],
     [messages.WriteResponse(0, _RESULT), messages.ErrorResponse(1, "no-leader", "later")],
-    [messages.ReportRequest(Position(7), eligible=True, donor_address="10.0.0.7:8081", awaits_digest=True)],
+    [PeerReport(Position(7), is_eligible=True, donor_address="10.0.0.7:8081", awaits_digest=True)],
     [messages.SnapshotRequest(SnapshotTerms((LAYOUT_VERSION,), "", START)), *[messages.PieceRequest()] * 8],
     [messages.SnapshotResponse(0, SnapshotOffer(Position(7), 1, 100)), messages.PieceResponse(1, memoryview(b"piece"))],
     [messages.WriteResponse(1, RequestMismatch()), messages.GoAway()],

@@ -28,7 +28,6 @@ from sharedlogkv_replica.peers.messages import (
     GoAway,
     PeerRequest,
     PeerResponse,
-    ReportRequest,
     decode_responses,
 )
 from sharedlogkv_replica.replication.leadership.leader import HandoverNotice, PeerReport
@@ -153,20 +152,8 @@ class PeerClientConnection(asyncio.Protocol):
     def send_report(self) -> None:
         """Send a report, even if the connection is full. The peer answers it at once."""
         report = self._report()
-        self.send(
-            ReportRequest(
-                report.position,
-                report.is_eligible,
-                report.donor_address,
-                report.awaits_digest,
-                report.confirmed_at,
-                report.takes_notices,
-                report.prepared_term,
-                report.zone,
-            ),
-            self._on_report_response,
-            size_bytes=MESSAGE_OVERHEAD_BYTES + len(report.donor_address) + len(report.zone),
-        )
+        size_bytes = MESSAGE_OVERHEAD_BYTES + len(report.donor_address) + len(report.zone)
+        self.send(report, self._on_report_response, size_bytes=size_bytes)
 
     def close_when_idle(self) -> None:
         """Send no more requests, and close the connection after the last response."""

@@ -28,7 +28,7 @@ from typing import Final, TypeAlias
 import msgspec
 
 from sharedlogkv_replica.core.control_records import Term
-from sharedlogkv_replica.core.records import Offset, Position
+from sharedlogkv_replica.core.records import Offset
 from sharedlogkv_replica.core.writes.branch_rules import (
     BRANCH_RESULT_LIMIT_BYTES,
     MAX_PARTS,
@@ -43,7 +43,7 @@ from sharedlogkv_replica.errors import (
     PeerFault,
     PeerRefused,
 )
-from sharedlogkv_replica.replication.leadership.leader import HandoverNotice, MapSummary
+from sharedlogkv_replica.replication.leadership.leader import HandoverNotice, MapSummary, PeerReport
 from sharedlogkv_replica.replication.start.exchange import SnapshotOffer, SnapshotTerms
 
 PROTOCOL_VERSION: Final = 2
@@ -82,22 +82,6 @@ class LeadershipRequest(msgspec.Struct, frozen=True, array_like=True, tag=3, gc=
     term: Term
 
 
-class ReportRequest(msgspec.Struct, frozen=True, array_like=True, tag=4, gc=False):
-    """State of the client. `PeerReport` describes the fields.
-
-    The response shows the client that the connection is alive.
-    """
-
-    position: Position
-    eligible: bool
-    donor_address: str = ""
-    awaits_digest: bool = False
-    confirmed_at: Offset | None = None
-    takes_notices: bool = False
-    prepared_term: Term | None = None
-    zone: str = ""
-
-
 class SnapshotRequest(msgspec.Struct, frozen=True, array_like=True, tag=5, gc=False):
     """Asks the peer to take a snapshot. A connection carries one at most. An `ErrorResponse` is a refusal."""
 
@@ -115,13 +99,7 @@ class HandOverRequest(msgspec.Struct, frozen=True, array_like=True, tag=20, gc=F
 
 
 PeerRequest: TypeAlias = (
-    SnapshotRequest
-    | PieceRequest
-    | WriteRequest
-    | ReadIndexRequest
-    | LeadershipRequest
-    | HandOverRequest
-    | ReportRequest
+    SnapshotRequest | PieceRequest | WriteRequest | ReadIndexRequest | LeadershipRequest | HandOverRequest | PeerReport
 )
 
 
@@ -161,7 +139,10 @@ class LeadershipResponse(msgspec.Struct, frozen=True, array_like=True, tag=4, gc
 
 
 class ReportResponse(msgspec.Struct, frozen=True, array_like=True, tag=5, gc=False):
-    """Acknowledges a report. For `is_stalled` see `Leader`. `map` is the server's."""
+    """Shows the sender of a `PeerReport` that the connection is alive.
+
+    For `is_stalled` see `Leader`. `map` is the server's.
+    """
 
     number: int
     is_stalled: bool = False

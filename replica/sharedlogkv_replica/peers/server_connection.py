@@ -34,7 +34,6 @@ from sharedlogkv_replica.peers.messages import (
     PeerRequest,
     PeerResponse,
     PieceRequest,
-    ReportRequest,
     ReportResponse,
     SnapshotRequest,
     WriteRequest,
@@ -210,19 +209,9 @@ class PeerServerConnection(asyncio.Protocol):
 
     def _handle_other(self, number: int, request: PeerRequest) -> None:
         assert not isinstance(request, WriteRequest)
-        if isinstance(request, ReportRequest):
-            report = PeerReport(
-                request.position,
-                request.eligible,
-                request.donor_address,
-                request.awaits_digest,
-                request.confirmed_at,
-                request.takes_notices,
-                request.prepared_term,
-                request.zone,
-            )
+        if isinstance(request, PeerReport):
             self._takes_notices = request.takes_notices
-            self._server.on_report(self.peer, report)
+            self._server.on_report(self.peer, request)
             self._send(ReportResponse(number, self._server.leader.is_stalled, self._server.summarize_map()))
         elif isinstance(request, (SnapshotRequest, PieceRequest)):
             self._open_requests += 1

@@ -2,8 +2,9 @@
 
 import asyncio
 import contextlib
-import dataclasses
 import itertools
+
+from msgspec import structs
 
 from sharedlogkv_replica.core.leadership.election_events import EligibilityChanged
 from sharedlogkv_replica.errors import NoLeader, NoStandby, ReplicaError
@@ -145,7 +146,7 @@ async def test_a_replica_of_an_earlier_release_gets_no_notice_and_is_not_awaited
     first, second, old = await begin(store)
     connector, notices = old.app.peer_endpoint.connector, []
     build_report = connector.report
-    connector.report = lambda: dataclasses.replace(build_report(), takes_notices=False)
+    connector.report = lambda: structs.replace(build_report(), takes_notices=False)
     connector.on_notice = notices.append
     for leader, successor in ((first, second), (second, first)):  # the next connection has the old behavior
         await transfer(leader, successor)

@@ -83,7 +83,6 @@ from sharedlogkv_replica.peers.messages import (
     LeadershipRequest,
     ReadIndexRequest,
     ReadIndexResponse,
-    ReportRequest,
     WriteRequest,
     decode_requests,
     decode_responses,
@@ -92,6 +91,7 @@ from sharedlogkv_replica.peers.messages import (
 )
 from sharedlogkv_replica.peers.responses import response_bound_bytes, response_of, result_of
 from sharedlogkv_replica.replication.commit.pending_write import transaction_bound_bytes
+from sharedlogkv_replica.replication.leadership.leader import PeerReport
 from tests.support.replica.transactions import condition_failed, delete, if_absent, if_version, put, repeated, written
 
 LEASE = LeaseId("694d77aa9e38260f")
@@ -291,7 +291,7 @@ def test_requests_of_all_kinds_share_a_frame_and_keep_their_order() -> None:
         ReadIndexRequest(),
         WriteRequest(WRITES[0], timeout_seconds=1),
         LeadershipRequest(Term(3)),
-        ReportRequest(Position(9), eligible=True),
+        PeerReport(Position(9), is_eligible=True),
     ]
     (payload,) = payloads(encode_frame(requests))
     assert decode_requests(payload) == requests
@@ -299,7 +299,7 @@ def test_requests_of_all_kinds_share_a_frame_and_keep_their_order() -> None:
 
 def test_the_report_of_an_earlier_release_offers_no_snapshot() -> None:
     (payload,) = payloads(encode_frame([[4, 9, True]]))
-    assert decode_requests(payload) == [ReportRequest(Position(9), True, donor_address="", awaits_digest=False)]
+    assert decode_requests(payload) == [PeerReport(Position(9), True, donor_address="", awaits_digest=False)]
 
 
 def test_a_field_that_a_newer_replica_adds_is_ignored() -> None:

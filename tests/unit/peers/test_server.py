@@ -22,7 +22,6 @@ from sharedlogkv_replica.peers.messages import (
     PeerResponse,
     ReadIndexRequest,
     ReadIndexResponse,
-    ReportRequest,
     ReportResponse,
     WriteRequest,
     WriteResponse,
@@ -173,7 +172,7 @@ async def test_responses_are_sent_when_ready_in_one_write_per_turn() -> None:
 async def test_a_report_is_stored_under_the_authenticated_name() -> None:
     async with serving() as service:
         client = await service.peer()
-        client.ask(ReportRequest(Position(17), eligible=False))
+        client.ask(PeerReport(Position(17), is_eligible=False))
         assert await client.responses(1) == [ReportResponse(0)]
         assert service.leader.peers == {"replica-1": PeerReport(Position(17), is_eligible=False)}
 
@@ -272,7 +271,7 @@ async def test_a_silent_peer_is_disconnected_and_a_reporting_peer_is_not() -> No
         silent, reporting = await service.peer(), await service.peer()
         await eventually(lambda: service.server.state.counters.connections == 2)
         for n in range(10):
-            reporting.ask(ReportRequest(Position(n), eligible=True))
+            reporting.ask(PeerReport(Position(n), is_eligible=True))
             await reporting.responses(1)
             service.tick(1)
         await silent.wait_closed()

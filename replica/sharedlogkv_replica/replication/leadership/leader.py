@@ -1,7 +1,6 @@
 """The leader as the rest of the program sees it: this replica, or another one."""
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from typing import Protocol, TypeAlias
 
 import msgspec
@@ -83,9 +82,8 @@ class Leader(Protocol):
         ...
 
 
-@dataclass(frozen=True, slots=True)
-class PeerReport:
-    """State of a follower, sent to the leader once a second, and as a ping.
+class PeerReport(msgspec.Struct, frozen=True, array_like=True, tag=4, gc=False):
+    """State of a follower, sent to the leader once a second, and as a ping. It is a request of the peers' protocol.
 
     Attributes:
         position: position of the follower's map.
