@@ -5,11 +5,13 @@ because they are measured again within seconds. The stabilization window also st
 scale-down but never cause it.
 """
 
-from collections.abc import Mapping
 from dataclasses import dataclass, field
+
+import msgspec
 
 from sharedlogkv_operator.core.autoscaler.model import Estimates
 from sharedlogkv_operator.core.autoscaler.observation import History
+from sharedlogkv_operator.core.json_fields import ApiStruct, JsonObject
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,8 +29,7 @@ class Recommendation:
     with_reserve: int
 
 
-@dataclass(frozen=True, slots=True)
-class Replacement:
+class Replacement(ApiStruct, frozen=True):
     """The replacement of a straggler: an extra replica starts, and then the straggler is removed.
 
     Attributes:
@@ -73,36 +74,23 @@ class State:
     scaled_at: float = 0.0
 
 
-def dump_state(state: State) -> dict[str, object]:
+class _Saved(ApiStruct, frozen=True):
+    """`status.scaling.memory`. `State` describes the fields."""
+
+    scaled_at: float | None = None
+    replaced_at: float | None = None
+    replacement: Replacement | None = None
+
+
+def dump_state(state: State) -> JsonObject:
     """Returns the persistent part of the state as JSON. It is empty until the first scaling."""
-    memory: dict[str, object] = {}
-    if state.scaled_at:
-        memory["scaledAt"] = state.scaled_at
-    if state.replaced_at:
-        memory["replacedAt"] = state.replaced_at
-    if state.replacement is not None:
-        replacement = state.replacement
-        memory["replacement"] = {
-            "pod": replacement.pod,
-            "base": replacement.base,
-            "started": replacement.started,
-        }
-    return memory
+    return _Saved(state.scaled_at or None, state.replaced_at or None, state.replacement).to_json()
 
 
 def load_state(memory: object) -> State:
     """Returns the state saved by `dump_state`. Invalid input gives a new state, which only costs time."""
-    if not isinstance(memory, Mapping):
-        return State()
     try:
-        return State(
-            scaled_at=float(memory.get("scaledAt", 0.0)),
-            replaced_at=float(memory.get("replacedAt", 0.0)),
-            replacement=_load_replacement(memory["replacement"]) if "replacement" in memory else None,
-        )
-    except (KeyError, TypeError, ValueError):
+        saved = msgspec.convert(memory, _Saved)
+    except msgspec.ValidationError:
         return State()
-
-
-def _load_replacement(memory: Mapping[str, object]) -> Replacement:
-    return Replacement(str(memory["pod"]), base=int(str(memory["base"])), started=float(str(memory["started"])))
+    return State(scaled_at=saved.scaled_at or 0.0, replaced_at=saved.replaced_at or 0.0, replacement=saved.replacement)
