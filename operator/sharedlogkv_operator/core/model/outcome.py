@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 
 from sharedlogkv.api.names import Feature
 from sharedlogkv.api.reasons import Reason
-from sharedlogkv.api.status import KeysStatus, MapStatus, ReplicaStatus, StartStatus, StoreStatus
+from sharedlogkv.api.status import KeysStatus, MapStatus, ReplicaStatus
 from sharedlogkv_operator.core.json_fields import JsonObject
 from sharedlogkv_operator.core.model.backup_status import BackupStatus, RestoreStatus, merge_reports
 from sharedlogkv_operator.core.model.client_trust import ClientTrust
@@ -201,16 +201,6 @@ class Replicas:
     def maps(self) -> dict[str, MapStatus]:
         """The state of each map, by pod. A ready replica of an earlier release has a map without reporting it."""
         return {pod: each.map or MapStatus() for pod, each in self.statuses.items() if each.map or each.ready}
-
-    @property
-    def sizes(self) -> dict[str, StoreStatus]:
-        """The size of the store at each replica, by pod."""
-        return {pod: status.store for pod, status in self.statuses.items()}
-
-    @property
-    def starts(self) -> dict[str, StartStatus]:
-        """The latest start of each replica that has reported it, by pod."""
-        return {pod: status.start for pod, status in self.statuses.items() if status.start is not None}
 
     @property
     def keys(self) -> dict[str, KeysStatus]:

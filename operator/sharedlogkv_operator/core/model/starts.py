@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from sharedlogkv.api.status import StartStatus
+from sharedlogkv.api.status import ReplicaStatus, StartStatus
 from sharedlogkv_operator.core.json_fields import JsonObject
 from sharedlogkv_operator.core.model.pods import PodView
 
@@ -28,11 +28,11 @@ def describe_progress(start: StartStatus | None) -> str:
 
 
 def build_starts(
-    pods: Sequence[PodView], starts: Mapping[str, StartStatus], *, previous: Sequence[JsonObject]
+    pods: Sequence[PodView], statuses: Mapping[str, ReplicaStatus], *, previous: Sequence[JsonObject]
 ) -> list[JsonObject]:
     """Return `status.starts`. A running pod that has not answered keeps its previous item."""
     items = {str(item.get("pod")): item for item in previous}
-    items |= {pod: _build_item(pod, start) for pod, start in starts.items()}
+    items |= {pod: _build_item(pod, status.start) for pod, status in statuses.items() if status.start is not None}
     return [items[pod.name] for pod in pods if pod.name in items and pod.ip is not None]
 
 

@@ -44,8 +44,8 @@ def _measure(replicas: Replicas) -> tuple[float, int]:
     """Return the used share and the free bytes at the fullest replica that decides on writes."""
     leader = replicas.leadership.leader if replicas.leadership else None
     measures = [
-        (size.size_ratio, size.max_bytes - size.size_bytes)
-        for pod, size in replicas.sizes.items()
-        if size.max_bytes and pod not in replicas.unready and (leader is None or pod == leader.name)
+        (status.store.size_ratio, status.store.max_bytes - status.store.size_bytes)
+        for pod, status in replicas.statuses.items()
+        if status.store.max_bytes and status.ready and (leader is None or pod == leader.name)
     ]
     return max(measures, default=(0.0, 0))

@@ -152,7 +152,7 @@ def _build_replica_fields(replicas: Replicas, previous: JsonObject) -> dict[str,
         # A printer column can only show one field.
         "replicaSummary": f"{replicas.deployment.ready}/{replicas.wanted}",
     }
-    if starts := build_starts(replicas.pods, replicas.starts, previous=get_objects(previous, "starts")):
+    if starts := build_starts(replicas.pods, replicas.statuses, previous=get_objects(previous, "starts")):
         fields["starts"] = starts
     if replicas.lag_seconds is not None:
         fields["lagSeconds"] = _round_lag(replicas.lag_seconds, shown=previous.get("lagSeconds"))
