@@ -48,13 +48,13 @@ from sharedlogkv_operator.core.topic.rescue import advance_rescue
 from sharedlogkv_operator.core.topic.topic import may_bind
 from sharedlogkv_operator.reconcile import legacy
 from sharedlogkv_operator.reconcile.access import AccessResult, AccessStep
+from sharedlogkv_operator.reconcile.annotation_requests import LeaderTransfer, TakeOver
 from sharedlogkv_operator.reconcile.backups import end_jobs, observe_backups
 from sharedlogkv_operator.reconcile.children import Children
 from sharedlogkv_operator.reconcile.deletion import Deletion
 from sharedlogkv_operator.reconcile.dry_run import DryRun, find_pause
 from sharedlogkv_operator.reconcile.encryption import EncryptionStep
 from sharedlogkv_operator.reconcile.last_copy import LastCopyStep
-from sharedlogkv_operator.reconcile.leader_transfer import LeaderTransfer
 from sharedlogkv_operator.reconcile.lost_revisions import LostRevisionsStep
 from sharedlogkv_operator.reconcile.memory import MemoryStep
 from sharedlogkv_operator.reconcile.replicas import ReplicaObserver
@@ -63,7 +63,6 @@ from sharedlogkv_operator.reconcile.restore import RestoreStep
 from sharedlogkv_operator.reconcile.saved_spec import keep_spec_whole
 from sharedlogkv_operator.reconcile.schedule import BUSY_SECONDS, Result, schedule
 from sharedlogkv_operator.reconcile.settled import SettledStore, is_settled
-from sharedlogkv_operator.reconcile.take_over import TakeOver
 from sharedlogkv_operator.reconcile.topic import TopicStep
 from sharedlogkv_operator.reconcile.upgrade import UpgradeGate
 
