@@ -11,6 +11,7 @@ import msgspec
 
 from sharedlogkv.api.names import CONTAINER
 from sharedlogkv.api.status import (
+    KeyRef,
     Leader,
     QuotaStatus,
     ReplicaStatus,
@@ -61,11 +62,11 @@ class Topic(_Part, frozen=True):
 
 
 class Encryption(_Part, frozen=True):
-    """`status.encryption`. Each of `needed_keys` has a `name` and an `id`."""
+    """`status.encryption`."""
 
     secret_name: str
     key: str
-    needed_keys: Sequence[Mapping[str, str]]
+    needed_keys: Sequence[KeyRef] = ()
 
 
 class StoreSize(_Part, frozen=True):
@@ -216,7 +217,7 @@ def build_report(
         quotas=quotas,
         quota_count=(newest and newest.quota_count) or len(quotas),
         memory=_parse_memory(spec, status),
-        encryption=_parse_encryption(status),
+        encryption=msgspec.convert(status.get("encryption"), Encryption | None),
     )
 
 
@@ -270,11 +271,6 @@ def _parse_memory(spec: Manifest, status: Manifest) -> GrownMemory | None:
         return None
     maximum = spec.get("autoscaling", {}).get("maxMemory")
     return GrownMemory(memory.get("request"), memory.get("limit"), None if maximum is None else str(maximum))
-
-
-def _parse_encryption(status: Manifest) -> Encryption | None:
-    found = status.get("encryption")
-    return None if found is None else Encryption(found["secretName"], found["key"], found.get("neededKeys", []))
 
 
 def _parse_last_backup(status: Manifest) -> Backup | None:

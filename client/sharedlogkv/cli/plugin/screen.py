@@ -69,7 +69,7 @@ def _list_facts(report: Report, now: datetime) -> Iterator[tuple[str, str | None
     binding = "not bound yet" if topic.id is None else f"{(topic.origin or 'Adopted').lower()}, id {topic.id}"
     yield "Topic", f"{topic.name} ({binding})"
     if (encryption := report.encryption) is not None:
-        needed = ", ".join(f"{key['name']} (id {key['id']})" for key in encryption.needed_keys) or "not known yet"
+        needed = ", ".join(map(str, encryption.needed_keys)) or "not known yet"
         yield "Encryption", f"key {encryption.key} of the Secret {encryption.secret_name}; needed keys: {needed}"
     yield "Kafka", topic.bootstrap_servers
     if (data := report.data) is not None:
