@@ -107,17 +107,12 @@ class MemoryPartition:
         self.wake()
         return first
 
-    def compact(self) -> None:
-        """Keep the newest record of each key, and all records of the last `compaction_lag_seconds`.
-
-        A deletion older than `tombstone_seconds` is dropped even if it is the newest record of its key.
-        """
-        self._compaction = None
-        for _ in self._compact_in_steps():
-            pass
-
     def _compact_in_steps(self) -> Iterator[bool]:
-        """Compact the records that the log has now, and yield True after each step. Others may be appended between."""
+        """Compact the records that the log has now, and yield True after each step. Others may be appended between.
+
+        The newest record of each key stays, and all records of the last `compaction_lag_seconds`. A deletion older than
+        `tombstone_seconds` is dropped even if it is the newest record of its key.
+        """
         count, now_ms = len(self._records), self._now_ms()
         dead_ms = now_ms - self.tombstone_seconds * 1000
         young_ms = now_ms - self.compaction_lag_seconds * 1000

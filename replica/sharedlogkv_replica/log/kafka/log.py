@@ -139,7 +139,6 @@ class KafkaLog(SharedLog):
     ) -> None:
         expected_id = None if expected_id is None else format_topic_id(expected_id)
         super().__init__(f"the topic {location.topic}", expected_id=expected_id, query_timeout_seconds=None)
-        self._location = location
         self._topic = location.topic
         self._security = security
         self._zone = zone
