@@ -4,7 +4,7 @@ import random
 from collections import Counter
 from dataclasses import dataclass
 
-from sharedlogkv_replica.core.moves import MoveRequest, choose_by_count, choose_by_load, list_substitutes
+from sharedlogkv_replica.core.moves import choose_by_count, choose_by_load, list_substitutes
 
 ZONES = ("zone-a", "zone-b")
 LIFETIME_SECONDS = 1_800
@@ -77,8 +77,7 @@ class Service:
         """Carries out the balancer's requests, with the replica's own choice of connections."""
         substitutes = {}
         for replica in serving:
-            if (move := moves.get(replica.name)) is not None:
-                request = MoveRequest(move.share, move.is_by_count, move.max_share, move.limit, move.bounces)
+            if (request := moves.get(replica.name)) is not None:
                 shares = {each: share for each, share in replica.list_shares().items() if each >= self.clients.pinned}
                 if request.is_by_count:
                     chosen = choose_by_count(shares, request, open_count=len(replica.connections))

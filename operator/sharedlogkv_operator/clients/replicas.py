@@ -11,10 +11,10 @@ import aiohttp
 import msgspec
 
 from sharedlogkv.api import names
+from sharedlogkv.api.moves import MoveRequest
 from sharedlogkv.api.status import ReplicaStatus
 from sharedlogkv.inputs.files import set_verification_rule
 from sharedlogkv_operator.core.access.store_secrets import ReplicaLogin
-from sharedlogkv_operator.core.autoscaler.balancer import Move
 from sharedlogkv_operator.core.errors import ReplicaUnreachable
 
 REQUEST_SECONDS: Final = 2.0
@@ -73,7 +73,7 @@ class ReplicaClient(Protocol):
         """
         ...
 
-    async def move_clients(self, ip: str, login: ReplicaLogin, move: Move) -> None:
+    async def move_clients(self, ip: str, login: ReplicaLogin, move: MoveRequest) -> None:
         """Ask the replica at this address to end some connections.
 
         Raises:
@@ -125,7 +125,7 @@ class HttpReplicaClient:
         """See `ReplicaClient`."""
         await self._command(ip, login, "/revisions/lost", {"through": str(through)}, recipient="the replica")
 
-    async def move_clients(self, ip: str, login: ReplicaLogin, move: Move) -> None:
+    async def move_clients(self, ip: str, login: ReplicaLogin, move: MoveRequest) -> None:
         """See `ReplicaClient`."""
         await self._command(ip, login, "/connections/move", build_move_query(move), recipient="the replica")
 
@@ -166,7 +166,7 @@ class HttpReplicaClient:
             return response.status, await _read_body(response)
 
 
-def build_move_query(move: Move) -> dict[str, str]:
+def build_move_query(move: MoveRequest) -> dict[str, str]:
     """Return the parameters of `POST /connections/move`."""
     return {
         "share": f"{move.share:.4f}",

@@ -1,9 +1,10 @@
 """Chooses the connections that a replica ends, so that their clients move to other replicas (`ports/mover.py`)."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Final, TypeVar
+
+from sharedlogkv.api.moves import MoveRequest
 
 MIN_RELIEF: Final = 0.02
 """No connections are ended for less than this share of the load. So quiet watches stay beside a heavy connection."""
@@ -17,25 +18,6 @@ class Cause(Enum):
     LOAD = auto()
     COUNT = auto()
     BOUNCE = auto()
-
-
-@dataclass(frozen=True, slots=True)
-class MoveRequest:
-    """The operator's request to one replica.
-
-    Attributes:
-        share: the share of its load that the replica gives up, from 0 to 1.
-        is_by_count: `share` is a share of the open connections instead, because the replica is nearly full.
-        max_share: a connection with a larger share of the load stays, because it would overload its next replica.
-        limit: the largest number of connections to choose.
-        bounces: the largest number of new connections that the replica also ends during the move, or replaces.
-    """
-
-    share: float
-    is_by_count: bool
-    max_share: float
-    limit: int
-    bounces: int
 
 
 def choose_by_load(shares: Mapping[Connection, float], request: MoveRequest) -> list[Connection]:

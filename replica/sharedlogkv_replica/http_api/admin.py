@@ -27,10 +27,10 @@ from typing import Final
 
 import msgspec
 
+from sharedlogkv.api.moves import MoveRequest
 from sharedlogkv_replica.core.access.authorization import Action
 from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.core.lost_revisions import MAX_LOST_REVISION
-from sharedlogkv_replica.core.moves import MoveRequest
 from sharedlogkv_replica.errors import NoLeader
 from sharedlogkv_replica.http_api.move_options import parse_move_request
 from sharedlogkv_replica.http_server import cors

@@ -4,7 +4,7 @@ import math
 from collections.abc import Mapping
 from typing import Final
 
-from sharedlogkv_replica.core.moves import MoveRequest
+from sharedlogkv.api.moves import MoveRequest
 from sharedlogkv_replica.errors import printable
 from sharedlogkv_replica.http_server.problems import RequestRefused
 from sharedlogkv_replica.http_server.urls import parse_query

@@ -11,7 +11,8 @@ import asyncio
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from sharedlogkv_replica.core.moves import Cause, MoveRequest, choose_by_count, choose_by_load, list_substitutes
+from sharedlogkv.api.moves import MoveRequest
+from sharedlogkv_replica.core.moves import Cause, choose_by_count, choose_by_load, list_substitutes
 from sharedlogkv_replica.ports.connection import ServedConnection
 from sharedlogkv_replica.ports.counters import PortCounters
 

@@ -12,12 +12,12 @@ from contextlib import asynccontextmanager
 from dataclasses import replace
 from typing import Any
 
+from sharedlogkv.api.moves import MoveRequest
 from sharedlogkv.api.reasons import Reason
 from sharedlogkv.api.status import ReplicaStatus
 from sharedlogkv_operator.clients.kafka import KafkaAdmin, ListedTopic
 from sharedlogkv_operator.core.access.access_file import Issuer
 from sharedlogkv_operator.core.access.store_secrets import ReplicaLogin
-from sharedlogkv_operator.core.autoscaler.balancer import Move
 from sharedlogkv_operator.core.children.manifests import REPLICAS_SELECTOR
 from sharedlogkv_operator.core.errors import (
     KafkaRefused,
@@ -628,7 +628,7 @@ class FakeReplicas:
         self.loss_report_error = ""
         self.acceptances: list[str] = []
         self.acceptance_error = ""
-        self.moves: list[tuple[str, Move]] = []
+        self.moves: list[tuple[str, MoveRequest]] = []
 
     async def read_status(self, ip: str, login: ReplicaLogin) -> ReplicaStatus:
         """See `ReplicaClient`."""
@@ -661,7 +661,7 @@ class FakeReplicas:
             raise ReplicaUnreachable(self.acceptance_error)
         self.acceptances.append(ip)
 
-    async def move_clients(self, ip: str, login: ReplicaLogin, move: Move) -> None:
+    async def move_clients(self, ip: str, login: ReplicaLogin, move: MoveRequest) -> None:
         """See `ReplicaClient`."""
         self.moves.append((ip, move))
 

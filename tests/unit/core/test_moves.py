@@ -1,6 +1,7 @@
 """The choice of the connections that a replica ends."""
 
-from sharedlogkv_replica.core.moves import MoveRequest, choose_by_count, choose_by_load
+from sharedlogkv.api.moves import MoveRequest
+from sharedlogkv_replica.core.moves import choose_by_count, choose_by_load
 
 
 def ask(share, *, max_share=1.0, limit=1000):

@@ -14,6 +14,7 @@ from functools import cached_property
 from statistics import median_low
 from typing import Final
 
+from sharedlogkv.api.moves import MoveRequest
 from sharedlogkv_operator.core.autoscaler.observation import (
     MAX_OCCUPANCY,
     History,
@@ -48,25 +49,6 @@ MIN_PROGRESS_AFTER_PAUSE: Final = 0.3
 FUTILE_ROUNDS: Final = 3
 FIRST_PAUSE_SECONDS: Final = 60.0
 MAX_PAUSE_SECONDS: Final = 900.0
-
-
-@dataclass(frozen=True, slots=True)
-class Move:
-    """A request to one replica.
-
-    Attributes:
-        share: the share of its load that the replica gives up, from 0 to 1.
-        is_by_count: `share` is a share of its connections instead.
-        max_share: a connection with a larger share of the load stays.
-        limit: the largest number of present connections to end.
-        bounces: the largest number of new connections to end. The Service also sends moved clients to busy replicas.
-    """
-
-    share: float
-    is_by_count: bool
-    max_share: float
-    limit: int
-    bounces: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,7 +97,7 @@ class _Usage:
         return (self.fixed + self.movable) / self.capacity
 
     def share_of(self, amount: float) -> float:
-        """Returns an amount as a share of the clients' whole use, which is the unit of a `Move`."""
+        """Returns an amount as a share of the clients' whole use, which is the unit of a `MoveRequest`."""
         return amount / (self.movable + self.pinned) if self.movable else 0.0
 
     def excess_over(self, level: float) -> float:
@@ -163,7 +145,9 @@ class _Comparison:
         return max(filter(should_move, self.usages), key=lambda usage: usage.level, default=None)
 
 
-def plan(observation: Observation, policy: Policy, state: Balance, *, now: float) -> tuple[dict[str, Move], Balance]:
+def plan(
+    observation: Observation, policy: Policy, state: Balance, *, now: float
+) -> tuple[dict[str, MoveRequest], Balance]:
     """Returns the requests to send by pod, and the state for the next sync."""
     if not policy.moves_clients:
         return {}, Balance()
@@ -178,7 +162,7 @@ def plan(observation: Observation, policy: Policy, state: Balance, *, now: float
     if now < state.next_round_at:
         return {}, state
 
-    moves: dict[str, Move] = {}
+    moves: dict[str, MoveRequest] = {}
     excess = 0.0
     window = _compare(observation, policy, measure_ready(history, observation))
     for over_window, at_present in zip(window, latest, strict=True):
@@ -223,7 +207,7 @@ def _compare(observation: Observation, policy: Policy, loads: Mapping[str, Load]
         yield _Comparison(occupancy, is_by_count=True, busy_level=BUSY_OCCUPANCY)
 
 
-def _plan_round(comparison: _Comparison, busiest: _Usage) -> dict[str, Move]:
+def _plan_round(comparison: _Comparison, busiest: _Usage) -> dict[str, MoveRequest]:
     """Returns a request for each replica but the receivers, which are clearly below the even level."""
     even_level = comparison.even_level
     receiving_level = even_level - (even_level - comparison.lowest_level) / 3
@@ -241,7 +225,7 @@ def _plan_round(comparison: _Comparison, busiest: _Usage) -> dict[str, Move]:
     # A sender gets as many of the moved clients as a receiver, on average. Twice that leaves room for bad luck.
     bounces = math.ceil(2 * (moved + 1) / len(receivers))
     return {
-        usage.pod: Move(
+        usage.pod: MoveRequest(
             shares[usage.pod],
             comparison.is_by_count,
             max_share=min(1.0, usage.share_of(MAX_GAP_SHARE * comparison.gap_of(usage))),
