@@ -16,6 +16,7 @@ import enum
 import logging
 from collections import Counter
 from collections.abc import AsyncIterator, Callable
+from dataclasses import dataclass, field
 from typing import Final
 
 from sharedlogkv_replica.aio import clock, idle, long_work
@@ -109,50 +110,40 @@ class Donation:
         self._writer.close()
 
 
+@dataclass(eq=False, repr=False)
 class SnapshotDonor:
     """Takes the snapshots of one replica.
 
-    Args:
+    Attributes:
         state: the state to copy.
         window: the request ids to copy.
         owner: owner of the store.
         find_beginning: returns the first offset that the map could read; None if it is unknown.
         lag_seconds: returns the lag of the map.
-
-    Attributes:
         is_stopping: True once the replica was told to stop.
         results: number of the requests that have ended.
     """
 
-    def __init__(
-        self,
-        state: AppliedState,
-        window: IdempotencyWindow,
-        *,
-        owner: str,
-        find_beginning: Callable[[], Position | None],
-        lag_seconds: Callable[[], float],
-    ) -> None:
-        self._state = state
-        self._window = window
-        self._owner = owner
-        self._find_beginning = find_beginning
-        self._lag_seconds = lag_seconds
-        self._places = asyncio.Semaphore(MAX_SNAPSHOTS)
-        self._requests = 0  # that wait or run
-        self.is_stopping = False
-        self.results: Counter[Result] = Counter()
+    state: AppliedState
+    window: IdempotencyWindow
+    owner: str
+    find_beginning: Callable[[], Position | None]
+    lag_seconds: Callable[[], float]
+    is_stopping: bool = False
+    results: Counter[Result] = field(default_factory=Counter)
+    _places: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(MAX_SNAPSHOTS))
+    _requests: int = 0  # that wait or run
 
     @property
     def refusal(self) -> str:
         """The reason why this replica would refuse every request now; empty if it can donate."""
         if self.is_stopping:
             return "it stops"
-        if refusal := find_refusal(self._state):
+        if refusal := find_refusal(self.state):
             return refusal
-        if self._state.budget.spare_bytes < BUFFER_BYTES:
+        if self.state.budget.spare_bytes < BUFFER_BYTES:
             return "its memory is short"
-        return "its map is behind the log" if self._lag_seconds() > MAX_LAG_SECONDS else ""
+        return "its map is behind the log" if self.lag_seconds() > MAX_LAG_SECONDS else ""
 
     def _require_terms(self, terms: SnapshotTerms) -> None:
         refusal = self.refusal or self._compare(terms)
@@ -162,9 +153,9 @@ class SnapshotDonor:
     def _compare(self, terms: SnapshotTerms) -> str:
         if LAYOUT_VERSION not in terms.layouts:
             return f"its snapshots have the layout {LAYOUT_VERSION}, which the new replica can't read"
-        if terms.owner != self._owner:
+        if terms.owner != self.owner:
             return "it belongs to another store"
-        if terms.beginning != self._find_beginning():
+        if terms.beginning != self.find_beginning():
             return "the log has lost records that its map may have"
         return ""
 
@@ -185,7 +176,7 @@ class SnapshotDonor:
                 self.results[Result.REFUSED] += 1
                 logger.info("refused a snapshot", extra={"peer": peer, "detail": str(error)})
                 raise
-            donation = Donation(self._state, self._window, terms)
+            donation = Donation(self.state, self.window, terms)
             stack.callback(self._end_donation, peer, donation, clock.monotonic())
             yield donation
 

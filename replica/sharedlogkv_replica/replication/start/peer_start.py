@@ -10,7 +10,7 @@ maps too, and only a replay can compare the log with the dropped map (`core/lost
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
 import xxhash
@@ -75,57 +75,46 @@ class PeerStartSettings:
     small_log_offsets: int
 
 
+@dataclass(eq=False, repr=False)
 class PeerStart:
     """The attempts of one replica to start from a peer.
 
-    Args:
+    Attributes:
         settings: the settings of the replica.
         log: names the donors.
         state: gets the snapshot.
         window: gets its request ids.
         progress: is kept up to date.
         ask_beginning: asks for the log's first offset.
-
-    Attributes:
         receiver: the attempt that has got an offer, until `fail` or `succeed`; otherwise None.
     """
 
-    def __init__(
-        self,
-        settings: PeerStartSettings,
-        log: SharedLog,
-        state: AppliedState,
-        window: IdempotencyWindow,
-        *,
-        progress: StartProgress,
-        ask_beginning: Callable[[], Awaitable[Position]],
-    ) -> None:
-        self._settings = settings
-        self._log = log
-        self._state = state
-        self._window = window
-        self._progress = progress
-        self._ask_beginning = ask_beginning
-        self._named: NamedDonors | None = None  # None before the search
-        self._untried: list[Donor] = []
-        self._attempts_left = MAX_ATTEMPTS
-        self._link: DonorLink | None = None
-        self.receiver: Receiver | None = None
+    settings: PeerStartSettings
+    log: SharedLog
+    state: AppliedState
+    window: IdempotencyWindow
+    progress: StartProgress
+    ask_beginning: Callable[[], Awaitable[Position]]
+    receiver: Receiver | None = None
+    _named: NamedDonors | None = None  # None before the search
+    _untried: list[Donor] = field(default_factory=list)
+    _attempts_left: int = MAX_ATTEMPTS
+    _link: DonorLink | None = None
 
     async def find_snapshot(self, end: Position) -> Receiver | None:
         """Return the receiver of a donor's snapshot; None if the replica shall replay the log, which ends at `end`.
 
         The state must be empty. Raises the errors of the log.
         """
-        if self._progress.phase is not Phase.SEARCHING:
+        if self.progress.phase is not Phase.SEARCHING:
             return None
-        if end <= self._settings.small_log_offsets:
-            self._progress.enter(Phase.REPLAYING)
+        if end <= self.settings.small_log_offsets:
+            self.progress.enter(Phase.REPLAYING)
             return None
-        self._state.readiness = Readiness(False, Reason.REPLAYING, "the replica starts from a peer")
-        beginning = await self._ask_beginning()
-        terms = SnapshotTerms((LAYOUT_VERSION,), self._settings.owner, beginning, takes_blocks=True)
-        while self.receiver is None and self._progress.phase is Phase.SEARCHING:
+        self.state.readiness = Readiness(False, Reason.REPLAYING, "the replica starts from a peer")
+        beginning = await self.ask_beginning()
+        terms = SnapshotTerms((LAYOUT_VERSION,), self.settings.owner, beginning, takes_blocks=True)
+        while self.receiver is None and self.progress.phase is Phase.SEARCHING:
             try:
                 self._link = await self._connect(await self._search(beginning, end))
                 self.receiver = await self._ask(self._link, terms, end)
@@ -136,10 +125,10 @@ class PeerStart:
     async def _search(self, beginning: Position, end: Position) -> NamedDonors:
         if self._named is None:
             try:
-                self._named = await find_donors(self._log, log_id=self._state.log_id, beginning=beginning, end=end)
+                self._named = await find_donors(self.log, log_id=self.state.log_id, beginning=beginning, end=end)
             except LogTruncated as error:
                 raise StartFailed(Failure.LOG, str(error)) from error
-            self._untried = order_donors(self._named.donors, self._settings.own)
+            self._untried = order_donors(self._named.donors, self.settings.own)
         if not self._untried:
             raise StartFailed(Failure.NO_DONOR, "the log names no replica that can donate")
         return self._named
@@ -174,11 +163,11 @@ class PeerStart:
         raise StartFailed(Failure.UNREACHABLE, problem)
 
     async def _dial(self, donor: Donor) -> DonorLink:
-        return await self._settings.connect(donor.address)
+        return await self.settings.connect(donor.address)
 
     async def _ask(self, link: DonorLink, terms: SnapshotTerms, end: Position) -> Receiver:
         self._attempts_left -= 1
-        loader = SnapshotLoader(self._state, self._window)
+        loader = SnapshotLoader(self.state, self.window)
         seconds = min(max(MIN_OFFER_SECONDS, (end - terms.beginning) * REPLAY_SECONDS_PER_OFFSET), MAX_OFFER_SECONDS)
         try:
             async with asyncio.timeout(seconds):
@@ -187,20 +176,20 @@ class PeerStart:
             raise StartFailed(Failure.SLOW, "it has not begun a snapshot in time") from None
         if is_lagging(offer, end):
             raise StartFailed(Failure.LAGGING, "its snapshot is far behind the log")
-        self._progress.enter(Phase.RECEIVING, donor=link.name)
+        self.progress.enter(Phase.RECEIVING, donor=link.name)
         fields = {"donor": link.name, "position": offer.position, "keys": offer.keys, "size_bytes": offer.size_bytes}
         logger.info("receiving a snapshot", extra=fields)
-        return Receiver(link, offer, loader, state=self._state, window=self._window, progress=self._progress)
+        return Receiver(link, offer, loader, state=self.state, window=self.window, progress=self.progress)
 
     def fail(self, error: StartFailed) -> None:
         """End the present attempt. The next call of `find_snapshot` makes another one, if any is left."""
         reason = str(error) if self._link is None else f"the donor {self._link.name} has failed: {error}"
         self.close()
-        self._progress.fallbacks[error.failure] += 1
+        self.progress.fallbacks[error.failure] += 1
         has_next = bool(self._untried) and self._attempts_left > 0
-        self._progress.enter(Phase.SEARCHING if has_next else Phase.REPLAYING)
+        self.progress.enter(Phase.SEARCHING if has_next else Phase.REPLAYING)
         if not has_next:
-            self._progress.fallback_reason = reason
+            self.progress.fallback_reason = reason
         is_usual = error.failure in (Failure.NO_DONOR, Failure.UNREACHABLE, Failure.REFUSED)
         fields = {"reason": error.failure.value, "detail": reason, "next": "peer" if has_next else "log"}
         logger.log(logging.INFO if is_usual else logging.WARNING, "a start from a peer was given up", extra=fields)
@@ -208,8 +197,8 @@ class PeerStart:
     def succeed(self) -> None:
         """Note that the map from the snapshot is verified and complete."""
         assert self.receiver is not None, "there was no snapshot"
-        fields: dict[str, object] = {"donor": self._progress.donor, "size_bytes": self.receiver.received_bytes}
-        fields |= {"keys": len(self._state.store), "seconds": round(self._progress.seconds, 3)}
+        fields: dict[str, object] = {"donor": self.progress.donor, "size_bytes": self.receiver.received_bytes}
+        fields |= {"keys": len(self.state.store), "seconds": round(self.progress.seconds, 3)}
         logger.info("started from a peer", extra=fields)
         self.close()
 
