@@ -20,7 +20,7 @@ from sharedlogkv_operator.clients.kube_connection import load_configuration
 from sharedlogkv_operator.clients.replicas import HttpReplicaClient
 from sharedlogkv_operator.config import Config
 from sharedlogkv_operator.core.children.scaling import ScalingRegistry
-from sharedlogkv_operator.core.errors import ConfigError, KubeRefused, KubeUnavailable
+from sharedlogkv_operator.core.errors import ConfigError, KubeFailure
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.manager.autoscaling import AutoscalingLoop
 from sharedlogkv_operator.manager.election import LeaseHolder
@@ -223,7 +223,7 @@ class Operator:
                 if await self._kube.is_crd_installed():
                     break
                 log.warning("the CRD is not installed, or is not served yet: waiting for it")
-            except (KubeUnavailable, KubeRefused) as error:
+            except KubeFailure as error:
                 log.warning("the SharedLogKV resources can't be read: trying again", error=str(error))
             await asyncio.sleep(CRD_POLL_SECONDS)
         await self._watcher.run(restore_signal_handlers=self._handle_signals)

@@ -11,7 +11,7 @@ import sys
 from sharedlogkv_operator.clients.cache import parse_metadata
 from sharedlogkv_operator.clients.kube import ApiServer
 from sharedlogkv_operator.clients.kube_connection import load_configuration
-from sharedlogkv_operator.core.errors import ConfigError, KubeRefused, KubeUnavailable
+from sharedlogkv_operator.core.errors import ConfigError, KubeFailure
 from sharedlogkv_operator.metrics import Metrics
 
 
@@ -29,7 +29,7 @@ def main() -> None:
     """Runs the check."""
     try:
         stores = asyncio.run(list_stores())
-    except (ConfigError, KubeRefused, KubeUnavailable) as error:
+    except (ConfigError, KubeFailure) as error:
         sys.exit(f"Nothing was uninstalled, because the stores cannot be listed: {error}")
     if stores:
         sys.exit(

@@ -23,11 +23,15 @@ class SpecInvalid(OperatorError):
     """A resource can't be parsed, because the installed CRD is older or newer than the operator."""
 
 
-class KubeUnavailable(OperatorError):
+class KubeFailure(OperatorError):
+    """A request to the API server has failed. Only the subclasses are raised."""
+
+
+class KubeUnavailable(KubeFailure):
     """The API server is unreachable or overloaded, or a write met a conflict. A retry may succeed."""
 
 
-class KubeRefused(OperatorError):
+class KubeRefused(KubeFailure):
     """The API server rejects the request: the object is invalid, a quota is used up, or a permission is missing."""
 
 
@@ -43,7 +47,11 @@ class ResourceGone(OperatorError):
     """The resource was deleted during the pass, so the pass ends."""
 
 
-class KafkaUnavailable(OperatorError):
+class KafkaFailure(OperatorError):
+    """A request to Kafka has failed. Only the subclasses are raised."""
+
+
+class KafkaUnavailable(KafkaFailure):
     """Kafka is unhealthy or did not answer. A requested change may or may not have been made."""
 
 
@@ -55,7 +63,7 @@ class KafkaBusy(OperatorError):
     """Other passes are using this Kafka cluster or topic, or the credentials were just rotated. Retry in a moment."""
 
 
-class KafkaRefused(OperatorError):
+class KafkaRefused(KafkaFailure):
     """Kafka rejects the request, or the credentials are missing.
 
     Args:

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Final, Protocol, TypeVar
 
-from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable, OperatorError
+from sharedlogkv_operator.core.errors import KubeFailure, KubeUnavailable, OperatorError
 from sharedlogkv_operator.core.json_fields import JsonObject
 from sharedlogkv_operator.logs import log
 
@@ -175,7 +175,7 @@ class LeaseHolder:
             return
         try:
             await self._write(self._seen, "", timeout_seconds=RENEW_SECONDS)
-        except (KubeUnavailable, KubeRefused) as error:
+        except KubeFailure as error:
             log.warning("the Lease was not released and will expire", error=str(error))
 
     async def _try_to_hold(self, *, reads_first: bool = True) -> bool:
@@ -188,7 +188,7 @@ class LeaseHolder:
             if not may_hold(self._seen, self._me, unchanged_seconds=self._clock() - self._seen_at):
                 return False
             await self._write(self._seen, self._me, timeout_seconds=REQUEST_SECONDS)
-        except (KubeUnavailable, KubeRefused) as error:
+        except KubeFailure as error:
             log.warning("the Lease was not renewed or taken", error=str(error))
             return False
         self._renewed_at = began  # Other operators see the renewal later, so their deadline is later.

@@ -22,7 +22,7 @@ from sharedlogkv_operator.core.access.client_check import ClientReport, is_spec_
 from sharedlogkv_operator.core.access.store_secrets import StoreSecrets, list_user_secrets
 from sharedlogkv_operator.core.children.diff import Child, find_foreign_child
 from sharedlogkv_operator.core.children.manifests import build_selector_text
-from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
+from sharedlogkv_operator.core.errors import KubeFailure, KubeRefused
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.model.client_trust import ClientTrust
 from sharedlogkv_operator.core.model.conditions import Finding
@@ -102,7 +102,7 @@ class AccessStep:
                 secrets, problem = await self._write(await self._read(resource, fresh=True))
                 self._count_write(secrets, has_failed=problem is not None)
             is_delivering = await self._annotate_pods(resource.identity, secrets.mounted_version)
-        except (KubeRefused, KubeUnavailable) as error:
+        except KubeFailure as error:
             return AccessResult(describe_failure(error), parse_last_report(resource))
         trust, checked = secrets.find_client_trust(), await self._reports.check(secrets)
         return AccessResult(
@@ -138,7 +138,7 @@ class AccessStep:
 
     async def check_paused(self, resource: Resource) -> ClientReport:
         """Return `AccessResult.clients` without a write. In a paused store, nothing repairs or renews the Secrets."""
-        with contextlib.suppress(KubeRefused, KubeUnavailable):  # `plan` reports these errors
+        with contextlib.suppress(KubeFailure):  # `plan` reports these errors
             deployment = await self._kube.get_child("Deployment", resource.identity.namespace, resource.identity.name)
             if deployment is not None and is_spec_applied(resource, deployment):
                 return (await self._reports.check(await self._read(resource, fresh=False))).report
@@ -208,7 +208,7 @@ class AccessStep:
             if self._issuer_asked_at is None or abs(self._now() - self._issuer_asked_at) >= ISSUER_REFRESH:
                 try:
                     self._issuer = await self._kube.get_issuer()
-                except (KubeUnavailable, KubeRefused) as error:
+                except KubeFailure as error:
                     log.warning("the keys of service accounts can't be read, so the last keys stay", error=str(error))
                 self._issuer_asked_at = self._now()
         return self._issuer
@@ -223,12 +223,12 @@ class AccessStep:
             for write in (self._write_patch, self._write_entries):
                 try:
                     secrets = await write(secrets, name)
-                except (KubeRefused, KubeUnavailable) as error:
+                except KubeFailure as error:
                     problems.append(describe_failure(error, f"the Secret {name} can't be written: "))
         for name in secrets.obsolete_names:
             try:
                 await self._delete(secrets, name)
-            except (KubeRefused, KubeUnavailable) as error:
+            except KubeFailure as error:
                 problems.append(describe_failure(error, f"the Secret {name} can't be deleted: "))
         return secrets, next(iter(problems), None)
 
@@ -266,7 +266,7 @@ class AccessStep:
             for pod, value in values.items():
                 if value != pod.secrets_version:
                     await self._kube.annotate_pod(identity.namespace, pod.name, {SECRETS_VERSION: value})
-        except (KubeUnavailable, KubeRefused) as error:
+        except KubeFailure as error:
             log.warning("pods may get changed Secrets late", resource=identity.key, error=str(error))
             return True
         return any(value != version for value in values.values())

@@ -13,7 +13,7 @@ from sharedlogkv_operator.core.backup.backups import NO_RECIPIENTS, follow_store
 from sharedlogkv_operator.core.backup.job_manifests import BACKUP, build_job_selector_text, has_template, is_loss_job
 from sharedlogkv_operator.core.backup.jobs import GRACE, JobView, is_dependent
 from sharedlogkv_operator.core.children.adoption import is_owned
-from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
+from sharedlogkv_operator.core.errors import KubeFailure, KubeRefused
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.model.backup_status import BackupStatus, parse_backup_status
 from sharedlogkv_operator.core.model.outcome import Outcome
@@ -38,7 +38,7 @@ async def observe_backups(
     status = follow_store(parse_backup_status(resource.status), binding, outcome.restore, now=now)
     try:
         cron_job, jobs = await _read_jobs(kube, identity, now)
-    except (KubeRefused, KubeUnavailable) as error:
+    except KubeFailure as error:
         log.warning("the backups can't be read", resource=identity.key, error=str(error))
         problem = f"the operator can't read the backups' Jobs: {error}" if isinstance(error, KubeRefused) else None
         return replace(outcome, backups=status, backup_problem=outcome.backup_problem or problem), []
@@ -55,7 +55,7 @@ async def end_jobs(kube: KubeClient, identity: Identity, jobs: Sequence[JsonObje
         try:
             await kube.delete_child("Job", identity.namespace, metadata.name, uid=metadata.uid)
             log.info("a Job that would not end was deleted", resource=identity.key, job=metadata.name)
-        except (KubeRefused, KubeUnavailable) as error:
+        except KubeFailure as error:
             log.warning("a Job was not deleted", resource=identity.key, job=metadata.name, error=str(error))
 
 

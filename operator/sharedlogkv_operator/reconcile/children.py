@@ -45,7 +45,7 @@ from sharedlogkv_operator.core.children.scaling import (
 )
 from sharedlogkv_operator.core.children.upgrade import Turn, add_upgrade_labels, has_current_generation, keep_template
 from sharedlogkv_operator.core.children.write_mode import Workload, choose_write_mode, parse_template_mode
-from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
+from sharedlogkv_operator.core.errors import KubeFailure, KubeRefused
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.model.backup_status import parse_restore_status
 from sharedlogkv_operator.core.model.conditions import Finding
@@ -394,7 +394,7 @@ class Children:
         """Return True while a Job copies the store. A failed read counts as False, and so delays no revocation."""
         try:
             return bool(await self._kube.list_jobs(identity.namespace, build_clone_selector_text(identity)))
-        except (KubeRefused, KubeUnavailable):
+        except KubeFailure:
             return False
 
     def _build_cron_job(self, resource: Resource) -> Manifest | None:
@@ -462,11 +462,11 @@ def _needs_write(resource: Resource, child: Child, *, may_roll: bool) -> bool:
 async def _catch_failure(step: Awaitable[Finding | None]) -> Finding | None:
     try:
         return await step
-    except (KubeRefused, KubeUnavailable) as error:
+    except KubeFailure as error:
         return describe_failure(error)
 
 
-def describe_failure(error: KubeRefused | KubeUnavailable, prefix: str = "") -> Finding:
+def describe_failure(error: KubeFailure, prefix: str = "") -> Finding:
     """Return the problem that a failed request about a child causes."""
     return Finding(
         Reason.CHILD_REFUSED if isinstance(error, KubeRefused) else Reason.KUBE_UNAVAILABLE, f"{prefix}{error}"

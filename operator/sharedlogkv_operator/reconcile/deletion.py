@@ -18,10 +18,9 @@ from sharedlogkv_operator.core.children.adoption import is_owned
 from sharedlogkv_operator.core.children.manifests import build_log_url, parse_bootstrap_servers
 from sharedlogkv_operator.core.errors import (
     FinalizerRefused,
-    KafkaRefused,
-    KafkaUnavailable,
+    KafkaFailure,
+    KubeFailure,
     KubeRefused,
-    KubeUnavailable,
     ReplicaUnreachable,
 )
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
@@ -76,7 +75,7 @@ class Deletion:
         if resource.spec.topic.is_reclaimed and binding is not None:
             try:
                 events = (await self._delete_topic(resource, binding),)
-            except (KafkaUnavailable, KafkaRefused, KubeUnavailable, KubeRefused, ReplicaUnreachable) as error:
+            except (KafkaFailure, KubeFailure, ReplicaUnreachable) as error:
                 problem = Finding(Reason.DELETING, f"topic {binding.name} can't be deleted: {error}")
                 return await self.retry_or_give_up(identity, problem)
         return await self._release(identity, events)
@@ -116,7 +115,7 @@ class Deletion:
 
         If it lost its owner reference, the next store of this name would adopt it, and be bound to this topic.
         """
-        with suppress(KubeUnavailable, KubeRefused):
+        with suppress(KubeFailure):
             deployment = await self.kube.get_child("Deployment", identity.namespace, identity.name)
             if deployment is not None and is_owned(deployment, identity):
                 uid = str(get_object(deployment, "metadata")["uid"])

@@ -11,7 +11,7 @@ from sharedlogkv.api import names
 from sharedlogkv.api.reasons import Reason
 from sharedlogkv.kafka.topic_settings import format_settings
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
+from sharedlogkv_operator.core.errors import KubeFailure, KubeRefused
 from sharedlogkv_operator.core.model.conditions import TOPIC_USABLE, Finding
 from sharedlogkv_operator.core.model.outcome import Outcome
 from sharedlogkv_operator.core.model.resource import Resource, WriteMode
@@ -84,7 +84,7 @@ class DryRun:
                 observed, restore_plan = await self.restore.plan(resource, observed)
                 plan += restore_plan
                 problem = observed.problem
-        except (KubeUnavailable, KubeRefused) as error:
+        except KubeFailure as error:
             problem = Finding(Reason.KUBE_UNAVAILABLE, str(error))
         if plan and problem is None and finding.reason in TOPIC_USABLE:
             count = "1 change waits" if len(plan) == 1 else f"{len(plan)} changes wait"

@@ -5,7 +5,7 @@ from datetime import datetime
 
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core.backup.jobs import JobView, explain_delay, view_job
-from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
+from sharedlogkv_operator.core.errors import KubeFailure
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 
 
@@ -16,6 +16,6 @@ async def observe_job(kube: KubeClient, job: JsonObject, pods: Sequence[JsonObje
         return view
     try:
         events = await kube.list_events(str(get_object(job, "metadata")["namespace"]), uid=view.delay.uid)
-    except (KubeRefused, KubeUnavailable):
+    except KubeFailure:
         events = ()
     return explain_delay(view, events)

@@ -15,7 +15,7 @@ from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.backup.backups import lacks_recipients
 from sharedlogkv_operator.core.backup.job_manifests import build_loss_job, name_loss_job
 from sharedlogkv_operator.core.children.adoption import is_owned
-from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
+from sharedlogkv_operator.core.errors import KubeFailure
 from sharedlogkv_operator.core.model.events import EventReason
 from sharedlogkv_operator.core.model.outcome import Event, Outcome
 from sharedlogkv_operator.core.model.resource import Resource
@@ -75,7 +75,7 @@ class LastCopyStep:
                     resource = self.upgrades.keep_image(resource)
                 job = build_loss_job(resource, backup, cron_job, name=name, default_image=self.default_image)
                 await self.kube.apply_child(job)
-        except (KubeRefused, KubeUnavailable) as error:
+        except KubeFailure as error:
             problem = f"the backup of the last copy has not started: {error}"
             return replace(outcome, backup_problem=problem, requeue_seconds=SOON_SECONDS)
         return replace(outcome, binding=structs.replace(binding, last_copy=structs.replace(last_copy, backup_job=name)))

@@ -37,7 +37,7 @@ from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.children.adoption import is_owned
 from sharedlogkv_operator.core.children.manifests import COMPONENT_LABEL
 from sharedlogkv_operator.core.children.scaling import read_replicas
-from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
+from sharedlogkv_operator.core.errors import KubeFailure
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
 from sharedlogkv_operator.core.model.conditions import TOPIC_USABLE, Finding
 from sharedlogkv_operator.core.model.events import EventReason
@@ -119,7 +119,7 @@ class Migration:
         """
         try:
             return await self._prepare(resource, is_paused=is_paused)
-        except (KubeUnavailable, KubeRefused) as error:
+        except KubeFailure as error:
             log.warning("a store was not prepared for a migration", resource=resource.identity.key, error=str(error))
             return False
 
@@ -161,7 +161,7 @@ class Migration:
             replica_sets = await self._list_old_replica_sets(identity)
             await self._add_owner(identity, replica_sets)
             await self._add_store_label(identity, replica_sets)
-        except (KubeUnavailable, KubeRefused) as error:
+        except KubeFailure as error:
             return resource, replace(outcome, problem=_describe_failure(error))
         count = sum(read_replicas(replica_set) or 0 for replica_set in replica_sets)
         if resource.spec.is_autoscaled and count:  # the deleted Deployment had the autoscaler's count
@@ -188,7 +188,7 @@ class Migration:
             for replica_set in replica_sets:
                 await self._delete(identity, "ReplicaSet", replica_set)
             await self._write_progress(identity, FINISHED, {})
-        except (KubeUnavailable, KubeRefused) as error:
+        except KubeFailure as error:
             return replace(outcome, problem=_describe_failure(error))
         event = Event(False, EventReason.MIGRATED.value, "the replicas of the first release were replaced")
         is_news = replica_sets or resource.annotations.get(MIGRATION_ANNOTATION) == STARTED
@@ -272,5 +272,5 @@ def _read_name(live: JsonObject) -> str:
     return str(get_object(live, "metadata")["name"])
 
 
-def _describe_failure(error: KubeUnavailable | KubeRefused) -> Finding:
+def _describe_failure(error: KubeFailure) -> Finding:
     return describe_failure(error, "the replicas of the first release can't be replaced: ")

@@ -18,13 +18,7 @@ from sharedlogkv_operator.clients.kafka_pool import KafkaAccess
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.clients.replicas import ReplicaClient
 from sharedlogkv_operator.core.children.manifests import build_selector_text
-from sharedlogkv_operator.core.errors import (
-    KafkaBusy,
-    KafkaRefused,
-    KafkaUnavailable,
-    KubeRefused,
-    KubeUnavailable,
-)
+from sharedlogkv_operator.core.errors import KafkaBusy, KafkaFailure, KubeFailure
 from sharedlogkv_operator.core.model.conditions import TOPIC_USABLE
 from sharedlogkv_operator.core.model.log_progress import (
     Progress,
@@ -111,7 +105,7 @@ class LostRevisionsStep:
         try:
             async with self.kafka.borrow(resource) as admin:
                 end = await admin.read_end_offset(resource.spec.topic.name)
-        except (KafkaBusy, KafkaRefused, KafkaUnavailable, KubeRefused, KubeUnavailable):
+        except (KafkaBusy, KafkaFailure, KubeFailure):
             return False
         return end is not None and end < known.position
 
@@ -130,7 +124,7 @@ class LostRevisionsStep:
             return binding
         try:
             pods = await self.kube.list_pods(resource.identity.namespace, build_selector_text(resource.identity))
-        except (KubeRefused, KubeUnavailable):
+        except KubeFailure:
             return binding
         if may_have_old_keys(pods, binding, now=self.now()):
             return binding

@@ -6,7 +6,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from sharedlogkv_operator.core.children.memory import format_quantity
-from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
+from sharedlogkv_operator.core.errors import KubeFailure
 from sharedlogkv_operator.core.json_fields import get_object
 from sharedlogkv_operator.core.memory import growth
 from sharedlogkv_operator.core.memory.fill_rate import FillRate
@@ -45,7 +45,7 @@ class MemoryStep:
         """Return the result of `resize` for a dry run."""
         replicas = None
         if observe_memory(resource, None) is not None:
-            with suppress(KubeRefused, KubeUnavailable):  # The dry run reports such a failure.
+            with suppress(KubeFailure):  # The dry run reports such a failure.
                 replicas = await self._observer.observe(resource)
         return self.resize(resource, replicas)
 

@@ -25,10 +25,8 @@ from sharedlogkv_operator.core.children.scaling import ScalingRegistry
 from sharedlogkv_operator.core.errors import (
     FinalizerRefused,
     KafkaBusy,
-    KafkaRefused,
-    KafkaUnavailable,
-    KubeRefused,
-    KubeUnavailable,
+    KafkaFailure,
+    KubeFailure,
     ResourceGone,
     SpecInvalid,
 )
@@ -237,7 +235,7 @@ class Reconciler:
         """Return all that a check would need from this pass; None if the pass could not read it."""
         try:
             login = await self._kafka.read_login(resource)
-        except (KafkaBusy, KafkaRefused, KafkaUnavailable, KubeRefused, KubeUnavailable):
+        except (KafkaBusy, KafkaFailure, KubeFailure):
             return None
         return access.inputs and SettledStore(replace(resource, raw={}), outcome, access.inputs, login)
 

@@ -23,7 +23,7 @@ from sharedlogkv_operator.core.children.scaling import count_replicas
 from sharedlogkv_operator.core.children.template_tracker import TemplateTracker
 from sharedlogkv_operator.core.children.upgrade import read_image
 from sharedlogkv_operator.core.children.write_mode import parse_template_mode
-from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable, ReplicaUnreachable
+from sharedlogkv_operator.core.errors import KubeFailure, ReplicaUnreachable
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.leader import find_deletion_costs
@@ -69,7 +69,7 @@ class ReplicaObserver:
             return outcome
         try:
             replicas = await self.observe(resource, earlier=outcome.replicas)
-        except (KubeRefused, KubeUnavailable) as error:
+        except KubeFailure as error:
             return replace(outcome, problem=outcome.problem or Finding(Reason.KUBE_UNAVAILABLE, str(error)))
         if replicas is None or replicas is outcome.replicas:
             return replace(outcome, replicas=replicas, lacks_deployment=replicas is None)
@@ -156,7 +156,7 @@ class ReplicaObserver:
             if (login := await self._read_login(identity)) is None:
                 return NO_RECIPIENT
             await command(ip, login)
-        except (KubeRefused, KubeUnavailable, ReplicaUnreachable) as error:
+        except (KubeFailure, ReplicaUnreachable) as error:
             return str(error)
         return ""
 
@@ -189,7 +189,7 @@ class ReplicaObserver:
         for name, cost in find_deletion_costs(pods, leader).items():
             try:
                 await self._kube.annotate_pod(identity.namespace, name, {DELETION_COST: cost})
-            except (KubeUnavailable, KubeRefused) as error:
+            except KubeFailure as error:
                 log.warning("a pod's deletion cost was not set", pod=f"{identity.namespace}/{name}", error=str(error))
 
     async def _read_status(self, address: str, login: ReplicaLogin) -> ReplicaStatus | None:

@@ -17,7 +17,7 @@ from sharedlogkv_operator.core.children.scaling import (
     build_halt_report,
     parse_scaling,
 )
-from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
+from sharedlogkv_operator.core.errors import KubeFailure
 from sharedlogkv_operator.core.json_fields import JsonObject
 from sharedlogkv_operator.core.model.conditions import Condition, Finding, parse_conditions
 from sharedlogkv_operator.core.model.events import build_event, derive_events, move_to_lease
@@ -109,7 +109,7 @@ class Reporter:
     async def _send(self, identity: Identity, event: Manifest) -> None:
         try:
             await self.kube.post_event(event)
-        except (KubeUnavailable, KubeRefused) as error:
+        except KubeFailure as error:
             log.warning("an event was not posted", resource=identity.key, reason=event["reason"], error=str(error))
 
 

@@ -26,7 +26,7 @@ from sharedlogkv_operator.core.backup.restore import (
 from sharedlogkv_operator.core.children.adoption import is_owned
 from sharedlogkv_operator.core.children.diff import Child, find_foreign_child
 from sharedlogkv_operator.core.children.manifests import Manifest
-from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
+from sharedlogkv_operator.core.errors import KubeFailure
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.model.backup_status import parse_restore_status
 from sharedlogkv_operator.core.model.conditions import Finding
@@ -53,7 +53,7 @@ class RestoreStep:
         outcome, action, live = await self._decide(resource, outcome)
         try:
             problem = None if action is None else await self._carry_out(resource, action, live)
-        except (KubeRefused, KubeUnavailable) as error:
+        except KubeFailure as error:
             problem = describe_failure(error, f"Job {name_restore_job(resource.identity)}: ")
         spec, before = resource.spec, parse_restore_status(resource.status)
         after = outcome.restore or before
@@ -87,7 +87,7 @@ class RestoreStep:
         live, job, unreadable = None, None, None
         try:
             live, job = await self._read_job(resource) if spec.bootstrap or previous else (None, None)
-        except (KubeRefused, KubeUnavailable) as error:
+        except KubeFailure as error:
             unreadable = describe_failure(error, f"Job {name_restore_job(resource.identity)}: ")
         status = update_restore_status(spec, previous, reported, job)
         wanted = self._build_job(resource)

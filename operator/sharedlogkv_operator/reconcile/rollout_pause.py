@@ -8,7 +8,7 @@ from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core.children.adoption import is_owned
 from sharedlogkv_operator.core.children.scaling import read_replicas
 from sharedlogkv_operator.core.constants import PAUSE_LABEL, PAUSED_FOR_BEGINNING, PAUSED_FOR_LAST_COPY
-from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
+from sharedlogkv_operator.core.errors import KubeFailure
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.model.pods import view_deployment
 from sharedlogkv_operator.core.model.resource import Resource
@@ -28,7 +28,7 @@ class RolloutPause:
             return False
         try:
             deployment = await self._read(resource, fresh=True)
-        except (KubeUnavailable, KubeRefused):
+        except KubeFailure:
             return True
         return deployment is not None and read_replicas(deployment) != 0 and view_deployment(deployment).replicas > 0
 

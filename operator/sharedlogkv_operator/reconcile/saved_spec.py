@@ -5,7 +5,7 @@ server's validation and admission first.
 """
 
 from sharedlogkv_operator.clients.kube import KubeClient
-from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable, ResourceGone
+from sharedlogkv_operator.core.errors import KubeFailure, ResourceGone
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
 from sharedlogkv_operator.core.model.resource import IgnoredFields, PartialResource, parse_partial_resource
 from sharedlogkv_operator.core.model.saved_spec import (
@@ -32,7 +32,7 @@ async def keep_spec_whole(kube: KubeClient, resource: PartialResource) -> tuple[
     if whole != resource.raw.get("spec"):
         try:
             resource = await _write_back(kube, resource, whole)
-        except (KubeRefused, KubeUnavailable) as failure:
+        except KubeFailure as failure:
             error = str(failure)
     stored = get_object(resource.raw, "spec")
     pruned = tuple(sorted(list_differences(whole, stored)))
@@ -40,7 +40,7 @@ async def keep_spec_whole(kube: KubeClient, resource: PartialResource) -> tuple[
     if resource.annotations.get(ANNOTATION) != annotation:
         try:
             resource = await _patch(kube, resource, {"metadata": {"annotations": {ANNOTATION: annotation}}})
-        except (KubeRefused, KubeUnavailable) as failure:
+        except KubeFailure as failure:
             log.warning("the copy of a spec was not saved", resource=resource.identity.key, error=str(failure))
     return resource, IgnoredFields(pruned=pruned, error=error)
 

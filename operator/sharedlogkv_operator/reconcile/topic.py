@@ -20,10 +20,10 @@ from sharedlogkv_operator.clients.kafka_pool import KafkaAccess
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.errors import (
+    KafkaFailure,
     KafkaRefused,
     KafkaUnavailable,
-    KubeRefused,
-    KubeUnavailable,
+    KubeFailure,
     OperatorError,
     ReplicaUnreachable,
     TopicClaimed,
@@ -62,7 +62,7 @@ from sharedlogkv_operator.reconcile.topic_conflicts import TopicConflicts
 OFFSET_ATTEMPTS: Final = 4
 OFFSET_PAUSE_SECONDS: Final = 0.2
 
-_FAILURES: Final = (KafkaUnavailable, KafkaRefused, KubeUnavailable, KubeRefused, TopicClaimed)
+_FAILURES: Final = (KafkaFailure, KubeFailure, TopicClaimed)
 """Errors that become the condition `TopicReady`. The other steps still run."""
 
 

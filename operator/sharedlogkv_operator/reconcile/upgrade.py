@@ -26,7 +26,7 @@ from sharedlogkv_operator.core.children.upgrade import (
     needs_upgrade,
     read_label,
 )
-from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
+from sharedlogkv_operator.core.errors import KubeFailure, KubeRefused
 from sharedlogkv_operator.core.model.conditions import Condition, Finding, parse_conditions
 from sharedlogkv_operator.core.model.outcome import Outcome
 from sharedlogkv_operator.core.model.pods import view_pods
@@ -139,14 +139,14 @@ class UpgradeGate:
         """Set or clear the condition `UpgradeHalted`. It stays as it is while the stores can't be read."""
         try:
             return replace(outcome, notices={**outcome.notices, HALTED: await self.find_halt(resource)})
-        except (KubeRefused, KubeUnavailable):
+        except KubeFailure:
             return outcome
 
     async def conclude(self, resource: PartialResource, outcome: Outcome, conditions: Iterable[Condition]) -> Outcome:
         """Note the conditions that the pass has written. Request an early pass for a store on trial."""
         by_type = {condition.type: condition for condition in conditions}
         if by_type != parse_conditions(resource.raw):
-            with suppress(KubeRefused, KubeUnavailable):
+            with suppress(KubeFailure):
                 await self._read(resource, by_type)
         view = self._fleet.stores.get(resource.identity.key)
         if view is None or view.trial.state is TrialState.NONE:  # A finished trial needs a pass that removes it.
