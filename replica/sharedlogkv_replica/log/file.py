@@ -54,6 +54,7 @@ from sharedlogkv_replica.log.fenced_writer import Appended, FencedWriter
 PRODUCER_ID: Final = 1
 """Producer id of all claims. Its epochs do not run out."""
 
+QUERY_TIMEOUT_SECONDS: Final = 5.0
 BATCH_RECORDS: Final = 500
 """A reader collects short batches until they have this many records."""
 
@@ -229,19 +230,12 @@ class FileLog(SharedLog):
         expected_id: the only id that `open` accepts. None accepts any id at first.
         creates: whether `open` makes a log of a missing or empty file. It never does once an id is expected or bound.
         batch_limit_bytes: the largest batch to accept.
-        query_timeout_seconds: see `SharedLog`.
     """
 
     def __init__(
-        self,
-        path: Path,
-        *,
-        expected_id: str | None = None,
-        creates: bool = False,
-        batch_limit_bytes: int,
-        query_timeout_seconds: float = 5.0,
+        self, path: Path, *, expected_id: str | None = None, creates: bool = False, batch_limit_bytes: int
     ) -> None:
-        super().__init__(str(path), expected_id=expected_id, query_timeout_seconds=query_timeout_seconds)
+        super().__init__(str(path), expected_id=expected_id, query_timeout_seconds=QUERY_TIMEOUT_SECONDS)
         self._path = path
         self._creates = creates and expected_id is None
         self._batch_limit_bytes = batch_limit_bytes

@@ -124,7 +124,7 @@ class Replica:
             find_beginning=lambda: self.log_monitor.replay_beginning,
             lag_seconds=lambda: self.follower.lag_seconds(clock.unix_ms()),
         )
-        self.take_over = TakeOver(self.follower, self.ownership, self.write_mode, require_ready=self.require_ready)
+        self.take_over = TakeOver(self.follower, self.write_mode, require_ready=self.require_ready)
         self.load_shedder = LoadShedder(self.follower, limit_seconds=settings.shed_at_lag_seconds)
 
         self.write_path = path = build_write_path(settings, log, self.follower, self.window, self.donor)

@@ -72,13 +72,14 @@ class PlacementPolicy:
     """The state of the replica `name` in `zone`. Caller's duty: call `observe` each second while there is a map.
 
     Attributes:
+        zone: empty if the replica has none.
         broker_zone, choice, successors: the parts.
         handover_cause: the cause of the resignation before the newest claim; `UNKNOWN` if there was none.
     """
 
     def __init__(self, name: str, zone: str) -> None:
         self._name = name
-        self._zone = zone
+        self.zone = zone
         self.broker_zone = BrokerZone()
         self.choice = Choice(name)
         self.successors = Successors()
@@ -148,9 +149,9 @@ class PlacementPolicy:
         """Return why this replica, as the leader, has not moved."""
         zone = self.broker_zone.current
         states = (
-            (PlacementState.NO_ZONE, not self._zone or not zone),
+            (PlacementState.NO_ZONE, not self.zone or not zone),
             (PlacementState.CHOSEN, self.choice.holds),
-            (PlacementState.IN_ZONE, zone == self._zone),
+            (PlacementState.IN_ZONE, zone == self.zone),
             (PlacementState.NO_REPLICA_IN_ZONE, not self.successors.has_zone(zone)),
             (PlacementState.PARTITION_SETTLING, not self.broker_zone.is_settled),
             (PlacementState.BACKING_OFF, now < self._backoff_until),
@@ -179,5 +180,5 @@ class PlacementPolicy:
         if self._term is None or not home:
             return None
         record = Placement(home, self._name if self.choice.holds else "")
-        matters = home == self._zone or self.successors.has_zone(home) or record.chosen != self._recorded.chosen
+        matters = home == self.zone or self.successors.has_zone(home) or record.chosen != self._recorded.chosen
         return record if matters and record != self._recorded else None

@@ -110,14 +110,12 @@ class ElectionDriver:
 
     def __init__(
         self,
-        election: Election,
+        config: events.ElectionConfig,
         committer: LeaderCommitter,
         follower: Follower,
         window: IdempotencyWindow,
         *,
-        name: str,
         zone: str,
-        lease_seconds: float,
         peer_poll: PeerPoll,
         ask: Callable[[str, Term], Awaitable[bool]],
         request_hand_over: Callable[[Term], Awaitable[bool]],
@@ -128,14 +126,12 @@ class ElectionDriver:
         """Create the driver, which decides nothing before `run`.
 
         Args:
-            election: the state machine that decides.
+            config: the settings of the state machine that decides. A candidate remains eligible for two of its long
+                leases without contact to the log.
             committer: sends claims, batches and resignations.
             follower: its readiness and its lag show whether this replica is eligible.
             window: gets the requests from the batch headers in the log.
-            name: name of this replica.
-            zone: its zone; empty if it has none.
-            lease_seconds: length of a leader's long lease. A candidate remains eligible for two of them without
-                contact to the log.
+            zone: zone of this replica; empty if it has none.
             peer_poll: gets the addresses in the log, and finds lost revisions.
             ask: asks the replica at an address whether it holds its claim to a term. An error means that there was no
                 answer.
@@ -144,24 +140,24 @@ class ElectionDriver:
             send_report: appends a report to the log.
             on_view: called after `view` has changed.
         """
-        self._election = election
+        self._election = Election(config)
         self._committer = committer
         self._follower = follower
         self._state = follower.state
         self._distance = follower.distance
         self._window = window
-        self._name = name
-        self._lease_seconds = lease_seconds
+        self._name = config.name
+        self._lease_seconds = config.lease_seconds
         self._peer_poll = peer_poll
         self._has_followed_leader = False  # True if a leader was heard since this replica became eligible
         self._ask = ask
         self._request_hand_over = request_hand_over
         self._has_connection_failure = has_connection_failure
         self._send_report = send_report
-        self.reachability = Reachability(name)
-        self.placement = PlacementPolicy(name, zone)
+        self.reachability = Reachability(config.name)
+        self.placement = PlacementPolicy(config.name, zone)
         self._on_view = on_view
-        self.view = election.view
+        self.view = self._election.view
         self.leader_changes = 0
         self.is_eligible = False
         self.claim_failure: str | None = None
@@ -172,7 +168,7 @@ class ElectionDriver:
         self._transfer_driver = TransferDriver(
             committer,
             self.handover,
-            name=name,
+            name=config.name,
             choice=self.placement.choice,
             distance=self._distance,
             dispatch=self._dispatch,
@@ -188,7 +184,7 @@ class ElectionDriver:
         self._sent_standbys: tuple[str, ...] = ()
         self._sent_standbys_at = 0.0
         self._checked_at = self._leader_heard_at = clock.monotonic()
-        self._leader_lease_seconds = lease_seconds  # of the newest claim
+        self._leader_lease_seconds = config.lease_seconds  # of the newest claim
         committer.attach_election(self)
         follower.on_reachable = self.check_eligibility
         self._state.subscribe(on_applied=self.on_applied, on_lost=self.on_map_lost)

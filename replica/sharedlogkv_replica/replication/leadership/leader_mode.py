@@ -14,7 +14,6 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from sharedlogkv_replica.core.control_records import LEADER_VERSION, Term, UnreachableReport
-from sharedlogkv_replica.core.leadership.election import Election
 from sharedlogkv_replica.core.leadership.election_events import ElectionConfig
 from sharedlogkv_replica.core.leadership.leader_version import find_missing_feature
 from sharedlogkv_replica.core.leadership.leader_view import LeaderView
@@ -116,15 +115,11 @@ class LeaderMode:
         self._value_limit_bytes = value_limit_bytes
         self.peer_poll = PeerPoll(settings.address, follower, barrier_committer, settings.ask_peer)
         self.election_driver = ElectionDriver(
-            Election(
-                ElectionConfig(settings.name, settings.address, settings.jitter, lease_seconds=settings.lease_seconds)
-            ),
+            ElectionConfig(settings.name, settings.address, settings.jitter, lease_seconds=settings.lease_seconds),
             committer,
             follower,
             window,
-            name=settings.name,
             zone=settings.zone,
-            lease_seconds=settings.lease_seconds,
             peer_poll=self.peer_poll,
             ask=self._ask_leader,
             request_hand_over=self._request_hand_over,
@@ -136,7 +131,6 @@ class LeaderMode:
             self.election_driver,
             self._state,
             barrier_committer,
-            zone=settings.zone,
             find_broker_zone=find_broker_zone,
             ask_peer=settings.ask_peer,
         )

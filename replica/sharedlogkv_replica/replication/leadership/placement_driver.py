@@ -30,11 +30,12 @@ ANSWER_SECONDS: Final = 1.0
 class PlacementDriver:
     """Moves the leadership to the broker's zone. Caller's duty: run `run()` in one supervised task.
 
+    It does nothing in a replica without a zone.
+
     Args:
         election: has the policy, passes the log's records to it, and transfers the leadership.
         state: this replica's map.
         committer: appends the record `Placement`.
-        zone: this replica's zone. If it is empty, the driver does nothing.
         find_broker_zone: returns `SharedLog.broker_zone`.
         ask_peer: asks another replica about its map; None if there are no peers.
     """
@@ -45,7 +46,6 @@ class PlacementDriver:
         state: AppliedState,
         committer: PlainCommitter,
         *,
-        zone: str,
         find_broker_zone: Callable[[], str],
         ask_peer: AskPeer | None,
     ) -> None:
@@ -53,19 +53,18 @@ class PlacementDriver:
         self._policy = election.placement
         self._state = state
         self._committer = committer
-        self._zone = zone
         self._find_broker_zone = find_broker_zone
         self._ask_peer = ask_peer
         self._logged: PlacementState | None = None
 
     def add_placement(self, leader: LeaderStatus) -> LeaderStatus:
         """Return the `leader` object of `/status` with the fields about zones, if this replica has a zone."""
-        if not self._zone:
+        if not self._policy.zone:
             return leader
         leads = self._election.view.role is Role.LEADER
         return structs.replace(
             leader,
-            zone=self._zone,
+            zone=self._policy.zone,
             broker_zone=self._find_broker_zone() or None,
             placement=self._policy.judge(clock.monotonic()).value if leads else None,
             handover_cause=self._policy.handover_cause.value or None,
@@ -73,14 +72,14 @@ class PlacementDriver:
 
     def note_report(self, name: str, report: PeerReport) -> None:
         """Process the report of a peer."""
-        if self._zone:
+        if self._policy.zone:
             self._policy.note_report(
                 name, clock.monotonic(), zone=report.zone, position=report.position, is_eligible=report.is_eligible
             )
 
     async def run(self) -> None:
         """Check the placement until cancelled."""
-        if not self._zone:
+        if not self._policy.zone:
             return
         while True:
             await idle.sleep(CHECK_SECONDS)
@@ -142,4 +141,6 @@ class PlacementDriver:
         return False
 
     def _log(self, message: str, **fields: str) -> None:
-        logger.info(message, extra={"zone": self._zone, "broker_zone": self._policy.broker_zone.current, **fields})
+        logger.info(
+            message, extra={"zone": self._policy.zone, "broker_zone": self._policy.broker_zone.current, **fields}
+        )

@@ -5,7 +5,6 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final, final
 
-from sharedlogkv_replica.core.leadership.ownership import OwnershipTracker
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import TakeOverRefused
 from sharedlogkv_replica.replication.follow.follower import Follower
@@ -25,7 +24,6 @@ class TakeOver:
     """Checks a request, and withdraws it after some time. The committer appends the record that carries it out."""
 
     follower: Follower
-    ownership: OwnershipTracker
     write_mode: WriteMode
     require_ready: Callable[[], None]
     _timer: asyncio.TimerHandle | None = None
@@ -43,13 +41,13 @@ class TakeOver:
             raise TakeOverRefused(self.follower.copy_problem)
         if not self.follower.state.has_map:
             self.require_ready()
-        current = self.ownership.current
+        current = self.follower.state.ownership.current
         if self.write_mode is WriteMode.READ_ONLY:
             raise TakeOverRefused("a store with writeMode ReadOnly needs no take-over")
         if current is None or current.store_id != store_id:
             found = "names no owner" if current is None else f"has the store {current.store_id}"
             raise TakeOverRefused(f"there is no store {store_id} to take over; the log {found}")
-        if self.ownership.refusal is None:
+        if self.follower.state.ownership.refusal is None:
             raise TakeOverRefused("the log already belongs to this replica's store")
         if self._timer is not None:
             self._timer.cancel()
@@ -58,9 +56,9 @@ class TakeOver:
                 f"the log got a record {self.follower.quiet_seconds:.0f} s ago; stop the other store, or the program "
                 f"that copies the log, and wait for {QUIET_SECONDS:g} s"
             )
-        self.ownership.request_take_over(store_id)
+        self.follower.state.ownership.request_take_over(store_id)
         self._timer = asyncio.get_running_loop().call_later(TAKE_OVER_SECONDS, self._end)
 
     def _end(self) -> None:
         self._timer = None
-        self.ownership.request_take_over(None)
+        self.follower.state.ownership.request_take_over(None)
