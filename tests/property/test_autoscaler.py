@@ -12,7 +12,7 @@ from sharedlogkv_operator.core.autoscaler.decision import Decision, Rule
 from sharedlogkv_operator.core.autoscaler.model import IDLE_CPU, SATURATED
 from sharedlogkv_operator.core.autoscaler.policy import Policy
 from sharedlogkv_operator.core.autoscaler.state import dump_state, load_state
-from sharedlogkv_replica.http_api.move_options import parse_move_request
+from sharedlogkv_replica.http_api.admin import parse_move_request
 from tests.support.operator.fleet import Fleet
 
 cpu = st.floats(0.0, 1.0)

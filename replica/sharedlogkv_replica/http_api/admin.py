@@ -22,7 +22,8 @@ Endpoints:
 """
 
 import functools
-from collections.abc import Callable
+import math
+from collections.abc import Callable, Mapping
 from typing import Final
 
 import msgspec
@@ -31,8 +32,7 @@ from sharedlogkv.api.moves import MoveRequest
 from sharedlogkv_replica.core.access.authorization import Action
 from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.core.lost_revisions import MAX_LOST_REVISION
-from sharedlogkv_replica.errors import NoLeader
-from sharedlogkv_replica.http_api.move_options import parse_move_request
+from sharedlogkv_replica.errors import NoLeader, printable
 from sharedlogkv_replica.http_server import cors
 from sharedlogkv_replica.http_server.messages import Answer, PendingResponse, Request, Response
 from sharedlogkv_replica.http_server.problems import RequestRefused, problem
@@ -47,6 +47,9 @@ from sharedlogkv_replica.service.status import MONITOR
 _TEXT: Final = b"Content-Type: text/plain; charset=utf-8\r\nCache-Control: no-store\r\n"
 _JSON: Final = b"Content-Type: application/json\r\nCache-Control: no-store\r\n"
 _METRICS: Final = b"Content-Type: text/plain; version=0.0.4; charset=utf-8\r\nCache-Control: no-store\r\n"
+
+_MOVE_PARAMETERS: Final = frozenset({"share", "by", "maxShare", "limit", "bounces"})
+_MAX_MOVED_CONNECTIONS: Final = 100_000
 
 _ADMIN: Final = Permission(Action.ADMIN, Scope.ALL_KEYS)
 
@@ -200,3 +203,29 @@ def _finish_transfer(request: Request, pending: PendingResponse) -> Response:
     except NoLeader as error:
         return problem("not-leading", str(error))
     return Response(200, _TEXT, b"resigned\n")
+
+
+def parse_move_request(query: bytes) -> MoveRequest:
+    """Parse the query of `POST /connections/move`. Raises `RequestRefused` without `share`, or for an invalid value."""
+    given = {"share": b"", "by": b"load", "maxShare": b"1", "limit": b"100", "bounces": b"0"}
+    given.update(parse_query(query, _MOVE_PARAMETERS))
+    if given["by"] not in (b"load", b"count"):
+        raise RequestRefused("bad-request", f"by is {printable(given['by'])!r}; it must be load or count")
+    return MoveRequest(
+        share=_parse_number(given, "share", maximum=1),
+        is_by_count=given["by"] == b"count",
+        max_share=_parse_number(given, "maxShare", maximum=1),
+        limit=int(_parse_number(given, "limit", maximum=_MAX_MOVED_CONNECTIONS)),
+        bounces=int(_parse_number(given, "bounces", maximum=_MAX_MOVED_CONNECTIONS)),
+    )
+
+
+def _parse_number(given: Mapping[str, bytes], name: str, *, maximum: int) -> float:
+    try:
+        number = float(given[name])
+    except ValueError:
+        number = math.nan
+    if not 0 <= number <= maximum:
+        detail = f"{name} is {printable(given[name])!r}; it must be a number from 0 to {maximum}"
+        raise RequestRefused("bad-request", detail)
+    return number

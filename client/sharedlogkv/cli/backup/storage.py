@@ -2,6 +2,7 @@
 
 import contextlib
 import errno
+import fcntl
 import os
 import shutil
 import stat
@@ -13,14 +14,19 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import IO, Final, Protocol, TypeAlias
 
-from sharedlogkv.cli.backup.partial_files import remove_abandoned
+from sharedlogkv.cli.backup.store_data import StoreData, recognise_data
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.files.errors import explain_errors
-from sharedlogkv.cli.files.replacement import copy_access, replace_file
+from sharedlogkv.cli.files.replacement import PARTIAL_NAME, copy_access, replace_file
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.inputs.typed import parse_path
 
 STANDARD_STREAM: Final = "-"
+
+ABANDONED_SECONDS: Final = 3600
+"""A running command locks its file. The age protects that of an earlier release, or of a host with separate locks."""
+
+_GZIP_MAGIC: Final = b"\x1f\x8b"
 
 Write: TypeAlias = Callable[[bytes], object]
 
@@ -85,7 +91,7 @@ class LocalStorage:
             if is_planted := _may_be_planted(path):
                 streams.note(f"warning: any user could have created {location}, so its owner and mode are not kept")
             with replace_file(path, keeps_access=not is_planted) as file:
-                remove_abandoned(Path(os.path.realpath(path)).parent, now=os.fstat(file.fileno()).st_mtime)
+                _remove_abandoned(Path(os.path.realpath(path)).parent, now=os.fstat(file.fileno()).st_mtime)
                 yield file.write
 
     def copy(self, source: str, location: str) -> None:
@@ -166,3 +172,21 @@ def _may_be_planted(path: Path) -> bool:
         return False
     folder, shared = path.parent.stat(), stat.S_ISVTX | stat.S_IWOTH
     return folder.st_mode & shared == shared and path.lstat().st_uid not in (os.geteuid(), folder.st_uid)
+
+
+def _remove_abandoned(folder: Path, *, now: float) -> None:
+    """Remove the files of killed commands, as far as the rights allow. `now` is by the clock of the file system."""
+    with contextlib.suppress(OSError):
+        for path in [path for path in folder.iterdir() if PARTIAL_NAME.fullmatch(path.name)]:
+            with contextlib.suppress(OSError):
+                found = path.lstat()
+                if stat.S_ISREG(found.st_mode) and now - found.st_mtime > ABANDONED_SECONDS:
+                    _remove_unless_locked(path)
+
+
+def _remove_unless_locked(path: Path) -> None:
+    with path.open("r+b") as file:  # on NFS, the lock needs a file that is open for writing
+        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        if _GZIP_MAGIC.startswith(file.read(len(_GZIP_MAGIC))) or recognise_data(path) is StoreData.BACKUP:
+            path.unlink()
+            streams.note(f"deleted {path.name}, the unfinished file of a killed backup")
