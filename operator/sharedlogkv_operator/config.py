@@ -151,7 +151,7 @@ class Config:
     workers: int = declare(
         "8",
         _whole_number(1, 256),
-        "Number of resources that are reconciled at the same time. Those of one Kafka get three quarters at most.",
+        "Number of resources that are reconciled at the same time. One Kafka cluster gets at most 3/4 of them.",
     )
     resync_seconds: float = declare(
         "15",
@@ -207,7 +207,7 @@ class Config:
 
     @property
     def upgrade_pace(self) -> Pace:
-        """The pace of upgrades. Up to 0.4.0, a pause or a timeout meant one store at a time, so it still does."""
+        """The pace of upgrades. If only the pause or the timeout is set, a wave has one store, as up to 0.4.0."""
         pause, timeout = self.upgrade_pause_seconds, self.upgrade_timeout_seconds
         return Pace(
             soak=timedelta(seconds=PAUSE_SECONDS if pause is None else pause),

@@ -12,8 +12,8 @@ class MoveRequest:
         is_by_count: `share` is a share of the open connections instead, because the replica is nearly full.
         max_share: a connection with a larger share of the load stays, because it would overload its next replica.
         limit: the largest number of connections to choose.
-        bounces: the largest number of new connections that the replica also ends during the move, or replaces.
-            The Service also sends moved clients to busy replicas.
+        bounces: the largest number of new connections that the replica ends or replaces during the move. This is
+            needed because the Service may send a moved client to a busy replica again.
     """
 
     share: float

@@ -1,4 +1,4 @@
-"""The names and numbers that two programs must agree on. The operator's `core/constants.py` has its other names."""
+"""The names and numbers that several programs share. Names of the operator alone are in `core/constants.py`."""
 
 from enum import StrEnum
 from typing import Final
@@ -34,7 +34,7 @@ ETCD_PORT: Final = 2379
 ENV_TOPIC_ID: Final = "SLKV_REPLICA_TOPIC_ID"
 
 NEARLY_FULL_RATIO: Final = 0.8
-"""From this share of its limit on, a store or a quota is nearly full."""
+"""A store or a quota is nearly full once it has used this share of its limit."""
 
 
 class Feature(StrEnum):

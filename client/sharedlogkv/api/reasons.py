@@ -1,7 +1,7 @@
-"""The reasons of conditions and of the replicas' warnings, each with all that the programs know about it.
+"""The reasons of conditions and of the replicas' warnings. One row has all the facts about a reason.
 
-A new reason is one row in `Reason`, and the code that raises it. Then run `make generate`: the runbook, the reference
-and Argo CD's health check follow the rows. A reader must accept unknown reasons, because the writer may be newer.
+To add a reason, add a row to `Reason` and the code that reports it. Then run `make generate`, which updates the
+runbook, the reference and Argo CD's health check. A program must accept unknown reasons from a newer release.
 """
 
 from enum import Enum, Flag, StrEnum, auto
@@ -24,13 +24,13 @@ class Mark(Flag):
     """A property of a reason that some rule depends on."""
 
     NONE = 0
-    LOSS = auto()  # a reason of `LastCopy`
+    LOSS = auto()  # the condition `LastCopy` can have it
     RETRY = auto()  # the operator tries again with a back-off
-    USABLE = auto()  # `TopicReady` is True, as with the kind `LOG`
+    USABLE = auto()  # `TopicReady` stays True; the kind `LOG` implies this
     UNOBSERVED = auto()  # it describes the operator's own situation, and says nothing about the store
-    NO_LOGIN = auto()  # the operator can't log in to Kafka, so it says nothing about the topic
+    NO_LOGIN = auto()  # the operator can't log in to Kafka, so the state of the topic is unknown
     IMAGE = auto()  # a faulty image can cause it, so it fails an upgrade
-    NO_START = auto()  # waiting for the replicas of a resumed store is useless
+    NO_START = auto()  # the replicas can't start, so `kubectl slkv resume` stops waiting
     LIMIT = auto()  # the store is intact, but at a limit
     LACKS_KEYS = auto()  # a backup from the replica that reports it may lack keys
     SILENT = auto()  # it has no event
@@ -68,9 +68,9 @@ class Row(NamedTuple):
         table: the runbook's table for the advice; None if the runbook has a section with the reason's name.
         advice: what to do, as Markdown with links relative to docs/operations.md. `kubectl slkv status` prints it.
         command: a command that fixes the problem, or shows details. It never deletes data.
-        runbook: the page and the section with more details, unless this is the reason's entry in the runbook.
+        runbook: the page and the section with more details; None for the reason's own entry in the runbook.
         outage: set if `Available` can be False with this reason.
-        grace_seconds: set for a `CHANGE` that is a fault if it lasts. It warns after this time without progress.
+        grace_seconds: set for a `CHANGE` that becomes a fault after this time without progress.
     """
 
     word: str
@@ -95,7 +95,7 @@ _POLICIES: Final = "{kubectl} get networkpolicies"
 
 
 class Reason(StrEnum):
-    """The cause of a condition's status, as one word for programs. A member equals its word."""
+    """The cause of a condition's status, as one word for programs. A member compares equal to this word."""
 
     def __new__(cls, word: str, *_: object) -> Self:
         """Create a member. `Enum` passes the fields of its row."""
@@ -149,7 +149,7 @@ class Reason(StrEnum):
     DELETIONS_MAY_BE_MISSING = Row("DeletionsMayBeMissing", Kind.LOG, rank=70, table=Table.RISKS,
         advice="Deleted keys may be back. Raise `delete.retention.ms` well above the time in the message, then delete "
                "the pod. For a `ReadOnly` store, use `kafka-configs.sh`.")
-    # `RecordLost` and `DeletionsMayBeMissing` can cause it, so they rank before it.
+    # `RecordLost` and `DeletionsMayBeMissing` can cause `MapDiffers`, so they rank before it.
     MAP_DIFFERS = Row("MapDiffers", Kind.LOG, Mark.LACKS_KEYS, rank=80, table=Table.RISKS,
         advice="A replica may answer wrongly until it has read the topic again. If the reason stays, follow its "
                "message. If it recurs on one node, check the node's memory.", command=LOGS)
@@ -361,7 +361,7 @@ class Reason(StrEnum):
         advice="Report the traceback in the operator's log. The replicas are not affected.", command=LIST_OPERATORS)
 
     # The runbook has a section for each of these.
-    # It stays for a day, so its rank must not hide an acute problem.
+    # `WritesLost` stays for a day, so its rank must not hide an acute problem.
     WRITES_LOST = Row("WritesLost", Kind.LOG, Mark.LACKS_KEYS, rank=120,
         advice="Find out which writes the topic has lost, and why. Write them again, or restore a backup.")
     RECORD_LOST = Row("RecordLost", Kind.LOG, Mark.LACKS_KEYS, rank=60,

@@ -13,12 +13,12 @@ class RescueRequest(msgspec.Struct, frozen=True, rename="camel", omit_defaults=T
     """The value of `RESCUE_ANNOTATION`. The operator reads only `topic_id`, `run`, `to`, `key` and `file_secret`.
 
     Attributes:
-        topic_id: the topic that the store leaves. So the request has no effect on a later topic.
+        topic_id: the topic that the store leaves. The request has no effect on any other topic.
         run: random id of the command that owns the rescue; empty during a cancellation.
-        file: the absolute path of the file.
+        file: the absolute path of the backup file.
         content: the store, revision and size of the file, once it is verified.
         changes: the planned patch of the spec.
-        to: `SERVERS/TOPIC`. It requests the switch, and comes together with the changes.
+        to: the new topic as `SERVERS/TOPIC`. It is set together with the patch of the spec, and requests the switch.
         undo: the patch that takes the changes back, while the spec has them.
         is_cancelling: the writes may have resumed.
         key: `SECRET/NAME` of the new topic's key, as the user has confirmed it; empty for a plain topic.
@@ -42,7 +42,7 @@ class RescueRequest(msgspec.Struct, frozen=True, rename="camel", omit_defaults=T
 
     @classmethod
     def parse(cls, annotations: Mapping[str, str]) -> Self | None:
-        """Return the request in a store's annotations, or None if it is missing or invalid. Null is empty."""
+        """Return the request in a store's annotations, or None if it is missing or invalid. Ignore null fields."""
         try:
             members = msgspec.convert(json.loads(annotations[RESCUE_ANNOTATION]), dict[str, Any])
             return msgspec.convert({name: value for name, value in members.items() if value is not None}, cls)

@@ -1,7 +1,7 @@
 """The `/status` document. The replica builds it, and the operator and the kubectl plugin decode it (ADR 58).
 
-A reader may be older or newer than the replica. So a new field needs a default, which stands for a replica that lacks
-it. Unknown fields are ignored, and words such as reasons are strings. A field that is `UNSET` is left out of the JSON.
+A reader may be older or newer than the replica. So a new field needs a default, which applies if the replica is older.
+Unknown fields are ignored, and reasons are strings, not enums. A field that is `UNSET` is left out of the JSON.
 
 Fields:
     name, version, writeMode: The replica's name, release and write mode.
@@ -30,8 +30,8 @@ Fields:
         as when it stops. It is null after a failover.
     ownership: `owner`, `topicId` and `storeId` in the log, or null for each if the log names no owner. The field is
         null until the whole log is read.
-    restore: `state` is `None`, `Awaited`, `Running` or `Finished`. In the middle two, the store refuses its clients.
-        `backupRevision` is 0 until a restore begins. The field is null until the whole log is read.
+    restore: `state` is `None`, `Awaited`, `Running` or `Finished`. The store refuses its clients in `Awaited` and
+        `Running`. `backupRevision` is 0 until a restore begins. The field is null until the whole log is read.
     digest.state: `matches` or `differs` from the leader's digest of the map, or `unchecked`. It also `differs` if a
         recount in the background finds damage.
     map: `lastCopy` is true if the map may have data that a new replica could not read from the log. `complete` is
@@ -256,12 +256,12 @@ class StoreStatus(_Part, frozen=True):
         return self.size_bytes / self.max_bytes if self.max_bytes else 0.0
 
     def has_skipped(self, revision: int) -> bool:
-        """Return True if the log has a skip to above `revision`."""
+        """Return True if the store has skipped to a revision above `revision`."""
         return (self.skipped_to or 0) > revision
 
 
 class QuotaStatus(_Part, frozen=True, kw_only=True):
-    """An item of `quotas`. Only a range that is no prefix has `range_end`."""
+    """An item of `quotas`. `range_end` is set only if the range is not a prefix."""
 
     prefix: str
     range_end: str | UnsetType = UNSET

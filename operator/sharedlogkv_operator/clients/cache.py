@@ -77,8 +77,8 @@ class Index:
     """The watched objects of one kind, and the state of their watch.
 
     Attributes:
-        entries: the objects by namespace and name, and then by uid. `LISTED_KINDS` have the names of their
-            stores. Secrets have no entries.
+        entries: the objects by namespace and name, and then by uid. For `LISTED_KINDS`, the name is the
+            store's name. Secrets have no entries.
         unindexed_uids: objects of the latest list that are not in the index yet.
         is_watching: True while the API server has accepted the latest watch request.
     """
@@ -148,7 +148,7 @@ class Cache:
         return index
 
     def is_synced(self, namespace: str) -> bool:
-        """Return True if events report each change in the namespace."""
+        """Return True if all watches of the namespace work, so that each change causes an event."""
         return all(index.is_synced for kind in self._kinds if (index := self._find_index(kind, namespace)))
 
     async def get(self, key: ObjectKey, fetch: Fetch, *, fresh: bool = False) -> JsonObject | None:
@@ -169,7 +169,7 @@ class Cache:
         return await self._fetch(key, fetch, index)
 
     def add_topic_user(self, namespace: str, name: str, topics: Iterable[str]) -> None:
-        """Note that a store or its pod has these names or ids of topics.
+        """Record that a store or one of its pods uses these topics, which are given by name or id.
 
         Nothing is ever removed, because the watch of the pods may not show the pods of a deleted store yet.
         """
@@ -208,7 +208,7 @@ class Cache:
     def writing(self, key: ObjectKey) -> Iterator[list[JsonObject]]:
         """Invalidate the object after a write. A failed or cancelled write counts too, because it may have happened.
 
-        If the caller adds the response to the yielded list, the index is believed again once it has that version.
+        If the caller adds the response to the yielded list, reads use the index again once it has that version.
         """
         responses: list[JsonObject] = []
         try:

@@ -80,7 +80,7 @@ TRANSIENT_ERRORS: Final = frozenset(
 
 
 class ListedTopic(NamedTuple):
-    """A topic, and the offsets of its partition 0 if its leader has told them."""
+    """A topic, and the offsets of its partition 0. They are None if the partition's leader has not answered."""
 
     topic: ObservedTopic
     first_offset: int | None = None
@@ -99,7 +99,7 @@ class KafkaAdmin(Protocol):
         ...
 
     async def list_topics(self, names: Sequence[str]) -> dict[str, ListedTopic]:
-        """Returns these topics with few requests, and without confirming an answer. It leaves out unreadable ones."""
+        """Returns the readable topics among `names`, with few requests. A lagging broker may give outdated answers."""
         ...
 
     async def read_first_offset(self, name: str) -> int | None:

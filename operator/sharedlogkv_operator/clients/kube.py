@@ -56,7 +56,7 @@ SELF_REVIEW_PATH: Final = "/apis/authentication.k8s.io/v1/selfsubjectreviews"
 
 REQUEST_SECONDS: Final = 10.0
 PAGE_LIMIT: Final = 100
-"""With pages of 500, the start with 1,000 stores takes up to 150 MiB more."""
+"""Objects in one page of a list. With 500, an operator with 1,000 stores needs up to 150 MiB more to start."""
 
 APPLY: Final = "application/apply-patch+yaml"
 JSON_PATCH: Final = "application/json-patch+json"
@@ -123,7 +123,7 @@ class KubeClient(Protocol):
     ) -> Sequence[JsonObject]:
         """Return the stores of all served namespaces. `topics` selects them by the name or the id of their topic.
 
-        With `topics` and `fresh`, each store is fresh, but the list may lack a recent change of topic by others.
+        With `topics` and `fresh`, the cache chooses the stores, so a store that has just got the topic may be missing.
         A namespace that refuses access is skipped. The call fails if all refuse, or with `require_all` if any refuses.
         """
         ...
@@ -171,7 +171,7 @@ class KubeClient(Protocol):
         ...
 
     async def list_topic_pods(self, topic_id: str) -> Sequence[JsonObject]:
-        """Return the replicas' pods that have this topic. They are read fresh, for each store that has had the topic.
+        """Return the replicas' pods that use this topic. The cache names their stores, and the pods are read fresh.
 
         The call fails if a served namespace refuses access.
         """

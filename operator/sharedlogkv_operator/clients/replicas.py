@@ -21,10 +21,10 @@ REQUEST_SECONDS: Final = 2.0
 DOCUMENT_LIMIT_BYTES: Final = 64 * 1024
 
 REQUESTS_LIMIT: Final = 64
-"""Further requests wait, and their timeout begins afterwards."""
+"""The most concurrent requests. Further requests wait, and their timeout begins afterwards."""
 
 KEEP_ALIVE_SECONDS: Final = 20.0
-"""A connection serves the next check too. It takes about 70 kB, but a handshake costs as much as ten requests."""
+"""A connection stays open for the next check. It takes about 70 kB, but a handshake costs as much as ten requests."""
 
 _contexts: weakref.WeakValueDictionary[str, ssl.SSLContext] = weakref.WeakValueDictionary()
 """The contexts of the open connections, by their CAs. aiohttp reuses a connection only for the same context."""

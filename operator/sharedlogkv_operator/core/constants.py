@@ -1,7 +1,7 @@
 """Names of the API, labels, annotations, ports and environment variables.
 
 The environment variables and ports are the contract with the replica program, which this program never imports.
-`sharedlogkv/api/names.py` has the names that another program spells out too.
+`sharedlogkv/api/names.py` has the names that other programs use too.
 """
 
 from typing import Final

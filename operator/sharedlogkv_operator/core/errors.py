@@ -60,7 +60,7 @@ class KafkaTimeout(KafkaUnavailable):
 
 
 class KafkaBusy(OperatorError):
-    """Other passes are using this Kafka cluster or topic, or the credentials were just rotated. Retry in a moment."""
+    """Another pass is binding the topic or opening a key store, or the credentials were just rotated. Retry soon."""
 
 
 class KafkaRefused(KafkaFailure):

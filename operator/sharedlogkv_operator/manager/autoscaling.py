@@ -54,7 +54,7 @@ SYNC_SECONDS: Final = 5.0
 QUIET_SYNC_SECONDS: Final = 30.0
 """The period for a store that is not autoscaled, while none of its replicas is busy."""
 RECENT_SECONDS: Final = 20.0
-"""The sync of such a store takes the statuses from its last check, if they are at most this old."""
+"""A quiet sync reuses the replicas' statuses from the store's last check, if they are at most this old."""
 SYNC_TIMEOUT_SECONDS: Final = 30.0
 """The deadline of one sync. Each request in it has a shorter deadline."""
 REFRESH_SECONDS: Final = 60.0
@@ -110,7 +110,7 @@ class AutoscalingLoop:
             metrics: counts syncs and scalings.
             enqueue: queues a pass for a store.
             now: returns the time, with a time zone.
-            find_recent_statuses: returns the statuses that were read from a store's replicas within some seconds.
+            find_recent_statuses: returns a store's statuses if they are at most the given seconds old, or None.
         """
         self._kube = kube
         self._replica_client = replica_client

@@ -1,7 +1,7 @@
 """Remembers the settled stores, and asks Kafka about their topics.
 
-The stores of one cluster and login form a group, which has its own task. So a dead cluster delays no other group. Any
-answer that differs from a store's last pass only ends its checks: the next pass asks again, and judges the answer.
+The stores of one cluster and login form a group, which has its own task. So a dead cluster delays no other group. If
+a topic differs from what the store's last pass saw, the store gets a pass. That pass asks Kafka again, and decides.
 """
 
 import asyncio
@@ -19,7 +19,7 @@ from sharedlogkv_operator.reconcile.schedule import SOON_SECONDS
 from sharedlogkv_operator.reconcile.settled import SettledStore, is_kafka_down
 
 POLLS_LIMIT: Final = 4
-"""The most groups of one cluster that ask it at a time. Passes must not wait behind a thousand logins."""
+"""The most groups that query one cluster at a time, so that passes do not wait behind a thousand logins."""
 
 ListTopics: TypeAlias = Callable[[Resource, Sequence[str]], Awaitable[Mapping[str, ListedTopic]]]
 """Lists topics with the cluster and the login of a store."""
@@ -37,8 +37,8 @@ class Entry:
 
     Attributes:
         store: the results of its last pass or check.
-        checked_at: their time, by the event loop's clock.
-        checks_left: the checks until its next pass.
+        checked_at: the time of these results, by the event loop's clock.
+        checks_left: the number of checks until the next pass.
     """
 
     store: SettledStore
@@ -52,7 +52,7 @@ class SettledStores:
     def __init__(
         self, list_topics: ListTopics, *, choose_interval: Callable[[], float], wake: Callable[[str], None]
     ) -> None:
-        """Begin without stores. `wake` is called for a store whose checks have ended early."""
+        """Begin without stores. `wake` requests a pass of a store whose topic may have changed."""
         self._list_topics = list_topics
         self._choose_interval = choose_interval
         self._wake = wake

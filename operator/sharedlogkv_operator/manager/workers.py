@@ -1,7 +1,7 @@
 """The workers, which take keys (`namespace/name`) from the queue and run passes.
 
-Every pass schedules the next turn of its store: after the resync interval, or after a back-off if it failed. A settled
-store gets a check in that turn, and a pass only after a change or as a safeguard (`reconcile.settled`).
+After each pass or check, the store is queued again: after the resync interval, or after a back-off if the pass failed.
+A settled store then gets only a check. It gets a pass after a change, or as a safeguard (`reconcile.settled`).
 """
 
 import asyncio
@@ -28,7 +28,7 @@ STUCK_SECONDS: Final = 120.0
 RESYNC_JITTER: Final = 0.2
 
 SAFEGUARD_CHECKS: Final = 40
-"""A settled store gets a pass after about this many checks, in case that a change went unnoticed."""
+"""A settled store gets a pass after about this many checks, in case a change went unnoticed."""
 
 CLUSTER_SHARE: Final = 0.75
 """The share of the workers that the stores of one Kafka cluster may occupy, so that a dead one delays no others."""
@@ -54,10 +54,10 @@ class Controller:
             reconciler: runs the passes.
             metrics: counts the passes.
             workers: maximum number of concurrent passes.
-            resync_seconds: average interval between the turns of an unchanged store.
+            resync_seconds: average interval between the passes or checks of an unchanged store.
             chance: returns a random number from 0 to 1.
             find_cluster: returns the Kafka cluster of a store.
-            is_watched: returns True if events report each change in a namespace.
+            is_watched: returns True if all watches of a namespace work.
         """
         self.queue = WorkQueue(
             backoff=BACKOFF,
@@ -116,7 +116,7 @@ class Controller:
         self._metrics.set_last_backups({key: each.last_backup for key, each in self._results.items()})
 
     def find_recent_statuses(self, key: str, max_age_seconds: float) -> Mapping[str, ReplicaStatus] | None:
-        """Return the replicas' statuses from the last check of a settled store, unless it is older."""
+        """Return the replicas' statuses from a settled store's last check; None if they are too old."""
         entry = self._settled.get(key)
         is_recent = entry is not None and self._clock() - entry.checked_at <= max_age_seconds
         return replicas.statuses if entry and is_recent and (replicas := entry.store.outcome.replicas) else None
@@ -132,7 +132,7 @@ class Controller:
             finally:
                 self._ticked_at = self._clock()
                 self.queue.done(key)
-            await asyncio.sleep(0)  # A check may not have waited for anything.
+            await asyncio.sleep(0)  # A check can end without yielding to the event loop.
 
     async def _take_turn(self, key: str) -> Result | None:
         """Run a check if that is enough, and otherwise a pass. Return None after a failure."""
@@ -149,7 +149,7 @@ class Controller:
         return result
 
     async def _check(self, key: str, entry: Entry) -> Result | None:
-        """Run a check. Return None if a pass is needed, which also reports any failure of the check."""
+        """Run a check. Return None if a pass is needed. After a failed check, that pass reports the problem."""
         entry.checks_left -= 1
         try:
             async with asyncio.timeout(PASS_SECONDS / 2):
@@ -188,7 +188,7 @@ class Controller:
             log.exception("the bug is not shown in the status", second, resource=key)
 
     def _schedule_next(self, key: str, result: Result | None) -> None:
-        """Count the result and schedule the next turn."""
+        """Count the result and schedule the next pass or check."""
         if result is None:
             self._metrics.reconciles.labels("error").inc()
             self._metrics.reconcile_errors.inc()
@@ -211,5 +211,5 @@ class Controller:
         self.queue.add_after(key, self._add_jitter(result.after_seconds or self._resync_seconds))
 
     def _add_jitter(self, seconds: float) -> float:
-        """Vary a delay, to spread the turns of stores that were created together."""
+        """Vary a delay, to spread the work for stores that were created together."""
         return seconds * (1 + RESYNC_JITTER * (2 * self._chance() - 1))

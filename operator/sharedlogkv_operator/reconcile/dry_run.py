@@ -56,7 +56,7 @@ class DryRun:
         """Return the current state and the pending changes.
 
         Raises:
-            KafkaBusy: too many passes are using this Kafka cluster.
+            KafkaBusy: the pass must yield to another pass, or the credentials were just rotated.
         """
         plan = list(_plan_finalizer(resource))
         decision, binding, first_offset = await self.topic.plan(resource)

@@ -133,7 +133,7 @@ class Reconciler:
             self._upgrades.end_pass(namespace, name)
 
     async def check(self, last: Result) -> Result | None:
-        """Renew the status of a settled store, whose `last` result is given. Return None if it needs a pass.
+        """Update the status of a settled store, given its `last` result. Return None if the store needs a pass.
 
         Raises:
             KubeUnavailable, KubeRefused, ResourceGone: the status can't be written.
@@ -232,7 +232,7 @@ class Reconciler:
         return await self._report(resource, outcome, settled=await self._remember(resource, outcome, access))
 
     async def _remember(self, resource: Resource, outcome: Outcome, access: AccessResult) -> SettledStore | None:
-        """Return all that a check would need from this pass; None if the pass could not read it."""
+        """Return the inputs and results that a later check needs; None if an input could not be read."""
         try:
             login = await self._kafka.read_login(resource)
         except (KafkaBusy, KafkaFailure, KubeFailure):

@@ -29,11 +29,11 @@ class Result:
     Attributes:
         conditions: the conditions in the status; None if the resource is gone.
         backs_off: True to retry after a growing delay.
-        after_seconds: otherwise, the delay until the next pass; None for the resync interval.
+        after_seconds: otherwise, the delay until the next pass or check; None for the resync interval.
         was_tried: False if the pass yielded to other passes. It then does not reset the back-off.
         has_kept_topic: True if the resource is gone, and its topic stays despite `reclaimPolicy: Delete`.
         last_backup: the last good backup, for the metrics.
-        settled: set if a check is enough next time.
+        settled: set if the store is settled, so that a check can replace the next pass.
     """
 
     conditions: tuple[Condition, ...] | None

@@ -1,14 +1,14 @@
 """Decides whether a store is settled. Such a store gets cheap checks instead of passes (ADR 59).
 
-A check asks the replicas and writes the status, but skips the steps that change something. That is right while these
-steps would read the same as in the last pass:
+A check asks the replicas and writes the status, but skips the steps that change something. That is safe as long as
+the inputs of these steps are the same as in the last pass:
 
 | input of a pass | a change is noticed by |
 |---|---|
 | the resource, its children, pods and Secrets | the watches; a broken watch counts as a change |
 | the topic | `manager.settled_stores`, which asks for all topics of a cluster at once |
 | the replicas' reports, the keys of service accounts, and the dates of certificates | the check |
-| the time, in any other way | a step sets `Outcome.requeue_seconds`, or can wait for the safeguard pass |
+| any other deadline | a pass that the step requests with `Outcome.requeue_seconds`, or the safeguard pass |
 """
 
 from dataclasses import dataclass
@@ -28,7 +28,7 @@ from sharedlogkv_operator.core.model.resource import Resource
 from sharedlogkv_operator.core.topic.last_copy import find_hold
 
 FIGURES: Final = dict.fromkeys(("message", "log", "start", "replay", "load", "store", "quotas"))
-"""The parts of a replica's report that change in a healthy store. Only steps that a check runs too depend on them."""
+"""The parts of a replica's report that change in a healthy store. A check runs all steps that read them."""
 
 STATUS_FIGURES: Final = dict.fromkeys(("progress", "lagSeconds"))
 """The parts of the status that change in a healthy store."""
@@ -65,7 +65,7 @@ class SettledStore:
         return outcome.progress is None or listed.end_offset is None or listed.end_offset >= outcome.progress.position
 
     def has_replicas(self, replicas: Replicas | None) -> bool:
-        """Return True if the same replicas answer, and only their figures have changed."""
+        """Return True if the same replicas answer, and only their `FIGURES` have changed."""
         return _list_facts(replicas) == _list_facts(self.outcome.replicas)
 
 

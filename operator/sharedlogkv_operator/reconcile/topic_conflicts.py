@@ -5,12 +5,12 @@ these stores and their pods are read from the API server. Before creating a topi
 lets only one creation succeed. The index is enough even if a watch lags or has died silently:
 
 - Only the holder of the Lease binds stores, and a pod gets a topic only from its store's binding.
-- The watches begin after the Lease is acquired, with a consistent list. It has the bindings and pods of former holders.
+- The watches begin after the Lease is acquired, with a consistent list, which shows all earlier bindings and pods.
 - This process adds each binding to the index before it writes it, and the index forgets nothing.
 - While a namespace is not listed yet or its watch is down, the namespace is listed from the API server.
 
-Only a status or a pod that a backup tool restores arrives as late as its watch event. A list can't exclude that either,
-because the tool may write a moment later. The owner in the log then keeps the second store from writing or deleting.
+The index can miss a status or a pod that a backup tool has just restored. A fresh list could miss it too, because the
+tool may write a moment later. The owner in the log then keeps the second store from writing or deleting.
 
 Resources and pods count only if their namespace may use the topic. Otherwise any tenant could block a topic.
 """

@@ -38,10 +38,10 @@ from sharedlogkv_operator.core.upgrade.trial import TrialState
 from sharedlogkv_operator.reconcile.schedule import SOON_SECONDS
 
 MAX_VIEW_AGE: Final = timedelta(seconds=2 * SOON_SECONDS)
-"""Another pass reads a store on trial if the store's own passes are late by this time."""
+"""The view of a store on trial is read again at this age, even if the store's own pass is late."""
 
 MAX_VIEW_AGE_FOR_TURN: Final = timedelta(seconds=1)
-"""The same before a turn. So a failure halts the upgrade even while the failed store's pass waits in the queue."""
+"""The age limit before a store takes a turn. So a failure halts the upgrade before the failed store's next pass."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +72,7 @@ class UpgradeGate:
         self._is_listed = False
         self._unknown_until: datetime | None = None
         self._read_at: dict[str, datetime] = {}
-        self._told_to_wait: dict[str, bool] = {}  # in the running passes; True if the store gets new pods anyway
+        self._told_to_wait: dict[str, bool] = {}  # `gets_new_pods` of each store that its running pass left waiting
 
     async def observe(self, resource: Resource) -> None:
         """Read the store at the start of a pass. A finished trial is removed, so that later problems halt nothing.

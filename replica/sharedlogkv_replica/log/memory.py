@@ -108,7 +108,7 @@ class MemoryPartition:
         return first
 
     def _compact_in_steps(self) -> Iterator[bool]:
-        """Compact the records that the log has now, and yield True after each step. Others may be appended between.
+        """Compact the records that the log has now, and yield True after each step. Appends may run in between.
 
         The newest record of each key stays, and all records of the last `compaction_lag_seconds`. A deletion older than
         `tombstone_seconds` is dropped even if it is the newest record of its key.

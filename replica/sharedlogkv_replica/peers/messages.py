@@ -141,7 +141,7 @@ class LeadershipResponse(msgspec.Struct, frozen=True, array_like=True, tag=4, gc
 class ReportResponse(msgspec.Struct, frozen=True, array_like=True, tag=5, gc=False):
     """Shows the sender of a `PeerReport` that the connection is alive.
 
-    For `is_stalled` see `Leader`. `map` is the server's.
+    `Leader` describes `is_stalled`. `map` summarizes the map of the replica that answers.
     """
 
     number: int

@@ -39,8 +39,8 @@ APPENDS_LASTING_SECONDS: Final = 4.0
 APPENDS_HOLD_SECONDS: Final = 60.0
 
 FULL_RATIO: Final = 0.95
-"""Below this share, a refused write counts only for `FULL_HOLD_SECONDS`. Below `NEARLY_FULL_RATIO`, the write is too
-large, and the store is not full."""
+"""Below this share of the size limit, a refused write counts only for `FULL_HOLD_SECONDS`. Below `NEARLY_FULL_RATIO`,
+it does not count: the write is too large, and the store is not full."""
 FULL_HOLD_SECONDS: Final = 60.0
 """Shorter than the delay of the alert, so that a single large write pages nobody."""
 

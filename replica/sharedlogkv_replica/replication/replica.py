@@ -376,7 +376,7 @@ class Replica:
         return round(self.follower.lag_seconds(clock.unix_ms()) * 1000)
 
     def warnings(self) -> dict[reasons.Reason, str]:
-        """Return the problems that need manual action: messages by reason, the gravest first."""
+        """Return the problems that need manual action: messages by reason."""
         warnings: dict[reasons.Reason, str] = {}
         for part in (self.log_monitor, self.repairer, self.follower, self.write_path):
             for reason, message in part.warnings().items():

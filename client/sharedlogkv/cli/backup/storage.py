@@ -24,7 +24,7 @@ from sharedlogkv.inputs.typed import parse_path
 STANDARD_STREAM: Final = "-"
 
 ABANDONED_SECONDS: Final = 3600
-"""A running command locks its file. The age protects that of an earlier release, or of a host with separate locks."""
+"""A younger partial file stays even without a lock. Earlier releases take none, and hosts may not share their locks."""
 
 _GZIP_MAGIC: Final = b"\x1f\x8b"
 

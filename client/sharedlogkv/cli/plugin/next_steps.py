@@ -1,4 +1,4 @@
-"""Chooses the advice that fits the state of a store. `advice.py` has the texts."""
+"""Chooses the advice that fits the state of a store. `api/reasons.py` and `advice.py` have the texts."""
 
 import re
 import shlex

@@ -103,9 +103,10 @@ def build_service(
 
 
 def _choose_traffic_distribution(chosen: str | None, version: tuple[int, int]) -> str | None:
-    """Return the value for this Kubernetes. 1.31 has enabled the field (KEP-4444), and 1.34 its new name (KEP-3015).
+    """Return the Service's `trafficDistribution` for this version of Kubernetes.
 
-    `PreferSameZone` also goes to a Kubernetes without the field, so that the dry run reports the problem.
+    The field exists since 1.31 (KEP-4444), and the value `PreferSameZone` since 1.34 (KEP-3015). Before 1.31, this
+    value is sent anyway, so that the dry run reports the problem.
     """
     if chosen == "PreferSameZone":
         return "PreferClose" if (1, 31) <= version < (1, 34) else chosen

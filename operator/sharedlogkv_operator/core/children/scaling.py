@@ -80,7 +80,7 @@ class ScalingRegistry:
         return self._reports.setdefault(key, None)
 
     def is_autoscaled(self, key: str) -> bool:
-        """Returns False if only the store's clients are moved."""
+        """Returns True if the autoscaler scales the store, and does not only move its clients."""
         return self._is_autoscaled.get(key, False)
 
     def choose_service(self, resource: Resource) -> ServiceSpec:

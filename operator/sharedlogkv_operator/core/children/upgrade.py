@@ -42,7 +42,7 @@ NON_POD_FIELDS: Final = frozenset(
     {"replicas", "suspend", "autoscaling", "rollout", "disruptionBudget", "inheritedMetadata"}
     | {"service", "networkPolicy", "access", "backup", "jobTemplate"}
 )
-"""The fields of the spec from which no part of the replicas' pod template is built, except by a row of `SETTINGS`."""
+"""The fields of the spec that do not affect the replicas' pod template, except through a row of `SETTINGS`."""
 
 URGENT_VARIABLES: Final = (
     constants.ENV_LOG,
@@ -61,7 +61,7 @@ class Turn(Enum):
 
     NOT_NEEDED = auto()  # the store has the operator's image and template
     WAIT = auto()  # the store keeps its image
-    TRIAL = auto()  # the store is upgraded, and has a place in the wave until the result
+    TRIAL = auto()  # the store is upgraded, and holds a place in the wave until its trial ends
     OUT_OF_TURN = auto()  # the store is upgraded, and no other store waits for it
 
 

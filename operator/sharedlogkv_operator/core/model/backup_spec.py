@@ -41,7 +41,7 @@ class SourceBackup(ObjectStorage, frozen=True):
 
 
 def _parse_age(text: str) -> float | str:
-    """Return seconds, but keep text such as `7m`. It may mean months, so the command deletes nothing and warns."""
+    """Return seconds, but keep text such as `7m`, which may mean months. The backup then warns and deletes nothing."""
     return text if re.fullmatch(r"[0-9.]+m", text) else parse_seconds(text)
 
 

@@ -68,7 +68,7 @@ class EventReason(Enum):
 
 
 NORMAL_REASONS: Final = frozenset(select(Kind.NORMAL, Kind.CHANGE))
-"""A change to any other reason is a warning. So is a fault with one of these (`core/status/faults.py`)."""
+"""A change to these reasons is a Normal event, unless `core/status/faults.py` marks it. Any other is a Warning."""
 
 CONDITIONS_WITH_EVENTS: Final = (
     "TopicReady",

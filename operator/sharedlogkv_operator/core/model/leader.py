@@ -1,4 +1,4 @@
-"""Finds the leader of a store in the reports of its replicas.
+"""Combines the replicas' reports about the election, and ranks their pods for a scale-down.
 
 The replicas elect their leader through the log, without Kubernetes. The operator only observes the result.
 """

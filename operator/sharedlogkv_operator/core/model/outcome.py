@@ -37,7 +37,7 @@ class Event:
 
 @dataclass(frozen=True, slots=True)
 class Replicas:
-    """The observed state of a store's replicas. The properties derive all that follows from `statuses`.
+    """The observed state of a store's replicas. The properties derive the store's facts from `statuses`.
 
     Attributes:
         wanted: desired number of replicas.
@@ -162,7 +162,7 @@ class Replicas:
 
     @property
     def accepts_writes(self) -> bool:
-        """True if a ready replica could stop its writes, and has not."""
+        """True if a ready replica supports a rescue, and has not stopped its writes."""
         return any(
             Feature.RESCUE in status.features and not status.are_writes_stopped for status in self.ready.values()
         )
@@ -216,7 +216,7 @@ class Outcome:
         topic: the result of the topic step; None if the step did not run.
         binding: the topic that the resource is bound to.
         topic_notices: the `TOPIC_NOTICES` that apply, by type; None if the pass has seen no usable topic.
-        seen_topic: Kafka's description of the topic before any change, to compare with a later one.
+        seen_topic: the topic as Kafka described it before this pass changed it; see `SettledStore.has_topic`.
         first_offset: the offset at which the topic begins now; None if it was not read.
         problem: the problem that ended the pass early, such as an invalid spec or a refused child.
         replicas: None if the replicas were not observed. Then `topic`, `problem` or `pause` has the cause.

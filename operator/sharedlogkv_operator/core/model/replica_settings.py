@@ -1,7 +1,7 @@
 """The optional fields of a spec that configure the replicas, with the variable and the feature of each.
 
-A variable is set only if its field has not the default, because a change of the default pod template restarts every
-store. Replicas of an earlier release ignore an unknown variable, so they list their features in /status.
+A variable is set only if its field differs from the default, because a change of the default pod template restarts
+every store. Replicas of an earlier release ignore an unknown variable, so each lists its features in /status.
 """
 
 from collections.abc import Callable, Collection, Container

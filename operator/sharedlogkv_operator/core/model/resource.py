@@ -2,7 +2,7 @@
 
 Each struct mirrors an object of the CRD, with `snake_case` for `camelCase`. The CRD describes and validates the fields
 and fills in their defaults. So a field has a default here only if it may be absent from a stored resource.
-Its type also says which text it accepts; see `spec_forms`.
+The type of a field also selects the parser for its text; see `spec_forms`.
 """
 
 from collections.abc import Mapping, Sequence

@@ -2,7 +2,7 @@
 
 Each start, scale-up, rollout or hand-over passes through reasons such as `NoLeader`. Such a reason is a fault if a
 replica has crashed, or if the store has made no progress for the reason's `grace_seconds`. The message then gets
-`FAULT_PREFIX` until the reason ends. So the status remembers the Warning event, and no later operator repeats it.
+`FAULT_PREFIX` until the reason ends. The prefix records the Warning event, so a restarted operator repeats none.
 """
 
 from dataclasses import replace

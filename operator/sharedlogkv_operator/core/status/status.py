@@ -170,7 +170,7 @@ def _round_lag(lag_seconds: float, *, shown: object) -> int:
 
 
 def _build_condition(condition: Condition, resource: PartialResource, now: datetime) -> JsonObject:
-    """Return the condition as JSON. Its `lastTransitionTime` changes with its status, and when a grace begins."""
+    """Return the condition as JSON. `lastTransitionTime` changes with the status, or when a grace period begins."""
     is_timed = condition.type in TIMED_CONDITIONS and condition.reason in GRACE_SECONDS
     earlier = [item for item in list_raw_conditions(resource.raw) if not is_timed or item["reason"] == condition.reason]
     times = {(item["type"], item["status"]): item["lastTransitionTime"] for item in earlier}

@@ -33,7 +33,7 @@ class Writer:
 
 
 def read_store_topics(body: JsonObject) -> set[str]:
-    """Return the names and the id by which a resource can be a rival or a sharer. Its spec may be invalid."""
+    """Return the topic names and the topic id in a resource's spec and status. The spec may be invalid."""
     metadata = get_object(body, "metadata")
     name = get_object(body, "spec", "topic").get("name") or f"{metadata.get('namespace')}.{metadata.get('name')}"
     return {str(name), *read_bound_topics(get_object(body, "status"))}

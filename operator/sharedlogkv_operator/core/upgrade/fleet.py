@@ -15,10 +15,10 @@
 
 An upgrade is proven once a healthy store runs it, and the labelled canaries have had their trials.
 
-The *wave* is the trials that run at the same time. It has one place, and each success adds a place, up to a limit. So
-it doubles whenever all its stores have passed, and a slow store holds only its own place. A success is a passed trial
-that this process has started since the last failure, except a labelled canary's. So after a failure, a restart or a new
-image, the wave begins with one store.
+The *wave* is the set of trials that run at the same time. It begins with one place, and each passed trial adds a place,
+up to a limit. So it doubles whenever all its stores have passed, and a slow store holds only its own place. Only trials
+that this process has started since the last failure count, and labelled canaries add no place. So after a failure, a
+restart or a new image, the wave begins with one store.
 """
 
 from collections import Counter
@@ -55,12 +55,12 @@ class Rank(IntEnum):
 
 
 class Fleet:
-    """All stores, and their needs. No decision looks at more stores than a wave has.
+    """All stores, and their needs. Indices keep a decision from looping over all stores.
 
     Attributes:
         image: the operator's default image.
         stores: the stores with a Deployment, by key.
-        trials: the stores that the others wait for, by key.
+        trials: the stores that hold a place in the wave, by key.
     """
 
     def __init__(self, image: str, *, max_wave_size: int) -> None:
@@ -69,8 +69,8 @@ class Fleet:
         self.trials: dict[str, StoreView] = {}
         self._max_wave_size = max_wave_size
         self._needs: dict[str, Need] = {}
-        self._started: set[str] = set()  # the trials that can become successes
-        self._successes: Counter[bool] = Counter()  # True for the stores that have tried the image
+        self._started: set[str] = set()  # the running trials that add a place if they pass
+        self._successes: Counter[bool] = Counter()  # the passed trials, by the result of `_tries_image`
         self._waiting: Groups[Rank] = Groups()
         self._canaries: Groups[Canary] = Groups()
         self._proofs: Groups[str] = Groups()
@@ -126,7 +126,11 @@ class Fleet:
         return Turn.OUT_OF_TURN if rank is Rank.DEGRADED and self.is_proven else Turn.TRIAL
 
     def count_places(self, store: StoreView) -> int:
-        """Return the number of places in the wave that are free for such a store. It may be negative."""
+        """Return the number of places in the wave that are free for this store. It may be negative.
+
+        The trial of a store that is pinned to another image tests only the template. So it adds a place only for such
+        stores. A store on trial of an earlier upgrade competes only with the trials of this upgrade.
+        """
         successes = self._successes[True] if self._tries_image(store) else self._successes.total()
         taken = sum(map(self._has_upgrade, self.trials.values())) if store.trial.is_blocking else len(self.trials)
         return min(1 + successes, self._max_wave_size) - taken
@@ -159,7 +163,7 @@ class Fleet:
         return None if self._proofs.members else self._recall_halt()
 
     def _index(self, key: str) -> None:
-        """Bring the groups and the wave in line with the view and the need of one store."""
+        """Update the indices and the wave after the view or the need of one store has changed."""
         store, need = self.stores.get(key), self.get_need(key)
         is_waiting = need in (Need.UNKNOWN, Need.WAITING)
         is_proof = store and need is Need.NONE and _runs_well(store) and self._tries_image(store)

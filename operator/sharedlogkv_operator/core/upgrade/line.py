@@ -10,7 +10,7 @@ from sharedlogkv_operator.core.upgrade.store_view import StoreView
 
 
 class WaitingLine:
-    """The stores that their last pass has left waiting. Stores with equal views share one decision."""
+    """The stores whose last pass ended with `Turn.WAIT`. Stores with equal views share one decision."""
 
     def __init__(self, fleet: Fleet) -> None:
         self._fleet = fleet
@@ -21,7 +21,7 @@ class WaitingLine:
     def end_pass(self, key: str, *, waits: bool, gets_new_pods: bool) -> list[str]:
         """Note the end of a store's pass, and return the stores to wake.
 
-        If the pass has failed before its decision, the place goes to the next store. The retry joins the line again.
+        If the pass failed before its decision, the next store gets the place. The retry puts the store back in line.
         """
         view = self._fleet.stores.get(key)
         self._called.discard(key)

@@ -75,7 +75,7 @@ def view_store(
     pace: Pace,
     now: datetime,
 ) -> StoreView:
-    """Return the view of a store that has a Deployment. `conditions` may be newer than those of `resource`."""
+    """Return the view of a store that has a Deployment. `conditions` may be newer than `resource.status`."""
     spec = get_object(resource.raw, "spec")
     label = (read_label(resource.raw, constants.CANARY_LABEL) or "").lower()
     canary = next((each for each in Canary if each.value == label), None)

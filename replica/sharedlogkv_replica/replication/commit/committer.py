@@ -76,7 +76,7 @@ class Committer(abc.ABC):
         log: the log to append to.
         state: has the map against which conditions are checked.
         window: requests that were already carried out.
-        settings: its limits.
+        settings: the limits and the write timeout.
 
     Attributes:
         queue: the accepted writes.

@@ -249,7 +249,7 @@ class Follower:
         self._gate.signal_loss()
 
     def warnings(self) -> dict[reasons.Reason, str]:
-        """Return the problems of the log that need manual action: messages by reason, the gravest first."""
+        """Return the problems of the log that need manual action: messages by reason."""
         outage, keyring = self._log.token_outage, self._log.keyring
         problems = {
             reasons.Reason.ENCRYPTION_KEY_MISSING: "" if keyring is None else keyring.problem,

@@ -126,8 +126,8 @@ class ElectionDriver:
         """Create the driver, which decides nothing before `run`.
 
         Args:
-            config: the settings of the state machine that decides. A candidate remains eligible for two of its long
-                leases without contact to the log.
+            config: the settings of the election. Without contact to the log, a candidate remains eligible for two
+                long leases.
             committer: sends claims, batches and resignations.
             follower: its readiness and its lag show whether this replica is eligible.
             window: gets the requests from the batch headers in the log.

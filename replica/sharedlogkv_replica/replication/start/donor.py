@@ -132,7 +132,7 @@ class SnapshotDonor:
     is_stopping: bool = False
     results: Counter[Result] = field(default_factory=Counter)
     _places: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(MAX_SNAPSHOTS))
-    _requests: int = 0  # that wait or run
+    _requests: int = 0  # the requests that wait or run
 
     @property
     def refusal(self) -> str:

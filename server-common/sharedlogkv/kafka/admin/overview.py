@@ -1,6 +1,6 @@
-"""Describes many topics with few requests: two for all of them, and two for each broker that leads one.
+"""Describes many topics with few requests: two for the descriptions, and two to each leader for the offsets.
 
-The answers are not confirmed as those of a `Partition` are. They only tell which topics need a closer look.
+Unlike `Partition`, this module does not confirm an answer (ADR 57). Use it only to find topics that need a closer look.
 """
 
 import asyncio
