@@ -70,7 +70,7 @@ resources:
     cpu: 50m
     memory: 128Mi
   limits:
-    memory: 256Mi
+    memory: 512Mi
 podSecurityContext:
   runAsNonRoot: true
   seccompProfile:

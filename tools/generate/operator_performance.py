@@ -37,7 +37,7 @@ _LABELS: Final = {
     "restart_seconds": "restart until all stores had a pass, s",
     "restart_cpu_seconds": "CPU time of that restart, s",
     "passes": "passes in a minute at rest",
-    "completed_passes": "passes in that minute that need no early repetition",
+    "completed_passes": "passes and checks in that minute that need no early repetition",
     "failed_passes": "failed passes in that minute",
     "kafka_requests": "requests to Kafka in that minute",
     "kubernetes_requests": "requests to Kubernetes in that minute",

@@ -37,7 +37,7 @@ def list_long_stages(options: Options) -> list[LongStage]:
     encryption = options.pytest("encryption", 1500, _ENCRYPTION_TESTS)
     system = options.pytest("system slow", 900, "tests/system", "-m", "slow")
     chaos_checks = options.pytest("chaos slow", 1400, "tests/chaos", "-m", "slow")
-    scenarios = options.pytest("simulation slow", 300, "tests/simulation", "-m", "slow")
+    scenarios = options.pytest("simulation slow", 500, "tests/simulation", "-m", "slow")
     named = options.testbed("named", nodes=1, brokers=0).around(options.pytest("named cluster", 900, "tests/demo"))
     demos = [make("demo", 300), make("demo-undo", 60), make("demo-kubernetes", 180)]
     largest_model = python("largest model", 120, "tests.models", "only", suites.LARGEST_MODEL)

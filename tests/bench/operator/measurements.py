@@ -26,7 +26,7 @@ _EDITS: Final = 15
 _EDIT_PAUSE_SECONDS: Final = 0.4
 _RESTART_SECONDS: Final = 600
 _COUNTERS: Final = {
-    "passes": "reconcile_total",
+    "passes": "reconcile_duration_seconds_count",
     "completed_passes": 'reconcile_total{result="success"}',
     "failed_passes": "reconcile_errors_total",
     "kafka_requests": "kafka_requests_total",

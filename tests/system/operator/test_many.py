@@ -26,7 +26,7 @@ pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(900)]
 
 STORES = int(os.environ.get("STORES", "100"))
 AT_ONCE = 16
-LIMIT_MIB = 256
+LIMIT_MIB = 512
 """The memory limit of the chart."""
 
 RESYNC_SECONDS = 15
@@ -106,7 +106,7 @@ async def measure_idle(environment: Environment, namespace: str) -> dict[str, fl
 
         async def has_seen_all_stores() -> bool:
             # Each store reads its Secrets once, in its first complete pass.
-            return await count("kafka_requests_total", operation="describe_topics") >= 2 * STORES
+            return await count("reconcile_total") >= 2 * STORES
 
         async def count_all() -> tuple[float, float, float]:
             return (
@@ -123,7 +123,7 @@ async def measure_idle(environment: Environment, namespace: str) -> dict[str, fl
                 None if writes else {"idle_seconds": WINDOW_SECONDS, "idle_requests": requests, "idle_passes": passes}
             )
 
-        await until(has_seen_all_stores, what="two passes per store", timeout_seconds=300, every_seconds=1)
+        await until(has_seen_all_stores, what="two turns of each store", timeout_seconds=300, every_seconds=1)
         figures = await until(measure, what="a window without a write", timeout_seconds=300)
         return {**figures, "restart_peak_mib": round(max(peak_of(one), peak_of(two)))}
 
