@@ -109,4 +109,4 @@ class SettledStores:
         except Exception as error:  # noqa: BLE001 -- the supervising loop: the passes still notice a lost topic
             log.exception("topics were not listed because of a bug", error, kafka=group.bootstrap_servers)
             return list(stores)
-        return [key for key, store in stores.items() if not store.has_topic(listed.get(names[key]))]
+        return [key for key, store in stores.items() if not store.has_same_topic(listed.get(names[key]))]

@@ -25,12 +25,12 @@ from sharedlogkv_operator.clients.cache import LISTED_KINDS, Cache, ObjectKey, O
 from sharedlogkv_operator.clients.kube import CHILD_KINDS, KINDS, PAGE_LIMIT, build_path
 from sharedlogkv_operator.clients.kube_connection import create_watch_session
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.errors import OperatorError, SpecInvalid
+from sharedlogkv_operator.core.errors import OperatorError
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
 from sharedlogkv_operator.core.model import saved_spec
 from sharedlogkv_operator.core.model.pods import DELETION_COST, SECRETS_VERSION
-from sharedlogkv_operator.core.model.resource import parse_resource
-from sharedlogkv_operator.core.topic.topic_conflicts import read_pod_topics, read_store_topics
+from sharedlogkv_operator.core.model.resource import Resource
+from sharedlogkv_operator.core.topic.topic_conflicts import parse_valid_resources, read_pod_topics, read_store_topics
 from sharedlogkv_operator.metrics import Metrics
 
 WATCHED_KINDS: Final = (constants.KIND, "Pod", *CHILD_KINDS)
@@ -182,11 +182,12 @@ class Watcher:
     def _handle_store(self, metadata: ObjectMeta, body: JsonObject, event_type: str | None) -> None:
         key = f"{metadata.namespace}/{metadata.name}"
         self._cache.add_topic_user(metadata.namespace, metadata.name, read_store_topics(body))
-        self.clusters[key] = str(get_object(body, "spec", "kafka").get("bootstrapServers"))
-        if event_type == "DELETED":
-            del self.clusters[key]
         if self._changes.is_new(key, event_type, get_object(body, "metadata")):
-            self._track_secrets(key, set() if event_type == "DELETED" else _find_secrets(body))
+            resource = None if event_type == "DELETED" else next(iter(parse_valid_resources([body])), None)
+            self._track_secrets(key, _find_secrets(resource) if resource else set())
+            self.clusters.pop(key, None)
+            if resource is not None:
+                self.clusters[key] = resource.spec.kafka.bootstrap_servers
             self._enqueue(key)
 
     def _handle_secret(self, secret: ObjectKey) -> None:
@@ -300,12 +301,8 @@ def _drop_unread_fields(kind: str, body: JsonObject) -> JsonObject:
     return {**body, "metadata": metadata, "status": status}
 
 
-def _find_secrets(store: JsonObject) -> set[ObjectKey]:
+def _find_secrets(resource: Resource) -> set[ObjectKey]:
     """Return the Secrets that a pass of the store reads."""
-    try:
-        resource = parse_resource(store)
-    except SpecInvalid:
-        return set()
     names = (*resource.access_secret_names, *resource.spec.kafka.secret_names)
     return {ObjectKey("Secret", resource.identity.namespace, name) for name in names}
 

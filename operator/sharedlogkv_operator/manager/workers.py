@@ -128,13 +128,13 @@ class Controller:
             except QueueStopped:
                 return
             try:
-                self._schedule_next(key, await self._take_turn(key))
+                self._schedule_next(key, await self._check_or_pass(key))
             finally:
                 self._ticked_at = self._clock()
                 self.queue.done(key)
             await asyncio.sleep(0)  # A check can end without yielding to the event loop.
 
-    async def _take_turn(self, key: str) -> Result | None:
+    async def _check_or_pass(self, key: str) -> Result | None:
         """Run a check if that is enough, and otherwise a pass. Return None after a failure."""
         namespace, _, name = key.partition("/")
         entry = self._settled.get(key) if self._is_watched(namespace) and not self.queue.has_changed(key) else None

@@ -140,18 +140,16 @@ class Reconciler:
         """
         store = last.settled
         assert store is not None, "only a settled store is checked"
-        if not await self._access.is_current(store.resource, store.access):
+        raw = await self._kube.get_resource(store.resource.identity.namespace, store.resource.identity.name)
+        if raw is None or not await self._access.is_current(store.resource, store.access):
+            return None
+        resource = replace(store.resource.after_write(raw), raw=raw)
+        if resource.binding != store.outcome.binding:  # Another program has changed the status.
             return None
         if store.outcome.replicas is not None and not store.outcome.replicas.pods:
             return last
-        raw = await self._kube.get_resource(store.resource.identity.namespace, store.resource.identity.name)
-        if (
-            raw is None
-            or (resource := replace(store.resource.after_write(raw), raw=raw)).binding != store.outcome.binding
-        ):
-            return None
         outcome = replace(store.outcome, replicas=await self._observer.observe(resource))
-        if not store.has_replicas(outcome.replicas) or self._memory.would_resize(resource, outcome.replicas):
+        if not store.has_same_replicas(outcome.replicas) or self._memory.would_resize(resource, outcome.replicas):
             return None
         outcome = await self._lost_revisions.reconcile(resource, outcome)
         return await self._report(resource, outcome, settled=replace(store, outcome=outcome))
@@ -237,7 +235,7 @@ class Reconciler:
             login = await self._kafka.read_login(resource)
         except (KafkaBusy, KafkaFailure, KubeFailure):
             return None
-        return access.inputs and SettledStore(replace(resource, raw={}), outcome, access.inputs, login)
+        return SettledStore(replace(resource, raw={}), outcome, access.inputs, login) if access.inputs else None
 
     async def _observe(self, resource: Resource, outcome: Outcome) -> tuple[Resource, Outcome]:
         """Ask the replicas, and record the keys for new pods, and the pods that must stay."""

@@ -57,14 +57,14 @@ class SettledStore:
     access: AccessInputs
     login: StoreLogin
 
-    def has_topic(self, listed: ListedTopic | None) -> bool:
+    def has_same_topic(self, listed: ListedTopic | None) -> bool:
         """Return True if the topic is as the pass has seen it, and has not lost its end."""
         outcome = self.outcome
         if listed is None or (listed.topic, listed.first_offset) != (outcome.seen_topic, outcome.first_offset):
             return False
         return outcome.progress is None or listed.end_offset is None or listed.end_offset >= outcome.progress.position
 
-    def has_replicas(self, replicas: Replicas | None) -> bool:
+    def has_same_replicas(self, replicas: Replicas | None) -> bool:
         """Return True if the same replicas answer, and only their `FIGURES` have changed."""
         return _list_facts(replicas) == _list_facts(self.outcome.replicas)
 

@@ -181,6 +181,19 @@ def test_a_broken_watch_counts_as_a_change():
     run(scenario())
 
 
+@pytest.mark.parametrize("name", ["store", "suspended"])
+def test_a_status_that_another_program_has_removed_returns_within_one_interval(name):
+    async def scenario():
+        async with running() as world:
+            await world.add_suspended(["suspended"])
+            body = world.kube.resources["demo", name]
+            topic_id = body.pop("status")["topic"]["id"]
+            await asyncio.sleep(INTERVAL + 0.1)
+            assert body["status"]["topic"]["id"] == topic_id
+
+    run(scenario())
+
+
 def test_an_event_starts_a_pass_at_once():
     async def scenario():
         async with running() as world:
