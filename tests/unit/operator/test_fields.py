@@ -1,9 +1,12 @@
 """Each field of the resource has all its parts. A failure names the missing step of the recipe in CONTRIBUTING.md."""
 
 import copy
+import dataclasses
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from functools import cache
+from pathlib import Path
 from typing import get_args
 
 import pytest
@@ -20,6 +23,7 @@ from sharedlogkv_operator.core.model.resource import FORMS, Resource, Spec, pars
 from sharedlogkv_operator.core.status.status import KEPT_FIELDS, build_status
 from sharedlogkv_operator.core.topic.topic import build_topic_config
 from sharedlogkv_operator.core.upgrade.cron_job import CRON_JOB_FIELDS
+from sharedlogkv_replica import config as replica_config
 from tests.support.operator.crd import SPEC, STATUS, Schema
 from tests.support.operator.jobs import BACKUP
 from tests.support.operator.objects import Manifest, build_resource, build_resource_body
@@ -167,6 +171,21 @@ def test_each_duration_and_size_may_be_text() -> None:
         assert is_text, f"in the CRD, make spec.{path} an int-or-string with the pattern *duration or *size"
     unknown = FORMS.keys() - {f"spec.{path}" for path in FIELDS}
     assert not unknown, f"add {unknown} to the CRD"
+
+
+def test_the_limits_of_a_duration_or_size_apply_to_text_too() -> None:
+    general = {FIELDS[path]["pattern"] for path in ("reads.shedAtLagSeconds", "access.limits.readBytesPerSecond")}
+    texts = {path: field for path, field in FIELDS.items() if field.get("pattern") in general}
+    limited = {path for path, field in texts.items() if field.get("minimum") or field.get("maximum")}
+    bare = {path for path in limited if not {"x-kubernetes-validations", "allOf"} & FIELDS[path].keys()}
+    assert not bare, f"minimum and maximum ignore text such as 10m: give {bare} a rule like reads.shedAtLagSeconds"
+
+
+def test_the_replica_reads_each_of_its_settings() -> None:
+    source = "".join(path.read_text() for path in Path(replica_config.__file__).parent.rglob("*.py"))
+    attributes = set(re.findall(r"\.(\w+)", source))
+    unread = {field.name for field in dataclasses.fields(replica_config.Config)} - attributes
+    assert not unread, f"the replica declares {unread}, but does not use it"
 
 
 def test_each_field_has_an_effect() -> None:
