@@ -20,6 +20,7 @@ POD_STATES = {
     "crash": waiting("CrashLoopBackOff"),
     "hang": {"podIP": "10.0.0.9", "containerStatuses": [{"state": {"running": {}}}]},
     "no node": {"conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}]},
+    "no scheduler": {"phase": "Pending"},
     "no volume": waiting("ContainerCreating"),
     "no sidecar": {"containerStatuses": [{"name": "proxy", "state": {"waiting": {"reason": "ErrImagePull"}}}]},
     "no secret": waiting("CreateContainerConfigError", 'secret "x" not found'),

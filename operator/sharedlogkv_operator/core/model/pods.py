@@ -18,6 +18,7 @@ from sharedlogkv_operator.core.text import shorten
 
 _INVALID_SETTINGS_STATUS: Final = 2
 
+DEFAULT_SCHEDULER: Final = "default-scheduler"
 STARTING_REASONS: Final = frozenset({"ContainerCreating", "PodInitializing"})
 TEXT_LIMIT: Final = 300
 DEFAULT_DEADLINE_SECONDS: Final = 600
@@ -252,7 +253,7 @@ def _view_pod(pod: JsonObject) -> PodView:
         name=str(metadata.get("name")),
         ip=find_address(pod),
         is_ready=is_ready,
-        trouble=_to_short_line(_describe_problem(conditions, containers)),
+        trouble=_to_short_line(_describe_problem(get_object(pod, "spec"), conditions, containers)),
         created=created,
         deletion_cost=None if cost is None else str(cost),
         secrets_version=str(get_object(metadata, "annotations").get(SECRETS_VERSION, "")),
@@ -298,8 +299,10 @@ def _read_memory_limit(pod: JsonObject) -> str | None:
     return None
 
 
-def _describe_problem(conditions: Mapping[str, JsonObject], containers: Sequence[JsonObject]) -> str:
-    scheduled = get_object(conditions, "PodScheduled")
+def _describe_problem(spec: JsonObject, conditions: Mapping[str, JsonObject], containers: Sequence[JsonObject]) -> str:
+    scheduled, scheduler = get_object(conditions, "PodScheduled"), spec.get("schedulerName", DEFAULT_SCHEDULER)
+    if not (containers or scheduled) and scheduler != DEFAULT_SCHEDULER:
+        return f"Unscheduled: the pod waits for the scheduler {scheduler}"
     if not containers and scheduled.get("status") == "False":
         return f"{scheduled.get('reason', 'Unschedulable')}: {scheduled.get('message', '')}"
     for container in containers:
@@ -316,7 +319,7 @@ def _describe_problem(conditions: Mapping[str, JsonObject], containers: Sequence
 
 
 def _is_sidecar_failing(containers: Sequence[JsonObject]) -> bool:
-    failing = {each.get("name", names.CONTAINER) for each in containers if _describe_problem({}, [each])}
+    failing = {each.get("name", names.CONTAINER) for each in containers if _describe_problem({}, {}, [each])}
     return bool(failing) and names.CONTAINER not in failing
 
 

@@ -129,7 +129,7 @@ def _is_hindered(pod: PodView) -> bool:
     is_missing = reason == "CreateContainerConfigError" and any(
         text in pod.trouble for text in ("not found", "couldn't find key")
     )
-    return is_missing or pod.is_sidecar_failing or reason in ("Unschedulable", "SchedulingGated")
+    return is_missing or pod.is_sidecar_failing or reason in ("Unschedulable", "SchedulingGated", "Unscheduled")
 
 
 def _lacks_quota(progress: DeploymentView) -> bool:

@@ -178,6 +178,13 @@ async def test_a_store_that_cannot_start_any_pod_delays_the_others_only_until_th
     assert (await fleet.run(2), fleet.halted()) == ("abc", "")
 
 
+async def test_a_store_whose_own_scheduler_is_down_halts_nobody():
+    fleet = await UpgradedFleet.start(a={"podTemplate": {"schedulerName": "own"}})
+    fleet.fates["a"] = "no scheduler"
+    assert await fleet.upgrade("2", rounds=2) == "a"
+    assert (await fleet.run(2), fleet.halted()) == ("abc", "")
+
+
 async def test_a_store_that_breaks_after_its_trial_blocks_nobody():
     fleet = await UpgradedFleet.start()
     assert await fleet.upgrade("2", rounds=2, upgrade_max_wave_size=1) == "ab"
