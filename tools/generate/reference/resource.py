@@ -85,8 +85,8 @@ def render() -> str:
             ("situation", "reasons"), ((text, format_names(words)) for text, words in group_reasons().items())
         ),
         "## Events",
-        f"A healthy store posts no Warning. A change becomes one when a replica crashes, or after {graces} without "
-        f"progress. The message then begins with `{FAULT_PREFIX.rstrip(': ')}`.",
+        f"A healthy store posts no Warning. A change becomes one when a replica crashes, when all are lost, or after "
+        f"{graces} without progress. The message then begins with `{FAULT_PREFIX.rstrip(': ')}`.",
         f"Each transition of {format_names(CONDITIONS_WITH_EVENTS)} is an event. So are these:",
         format_terms(("event", "meaning"), describe_members(EventReason)),
         "## The operator's settings",

@@ -1,5 +1,6 @@
 """A healthy store posts no Warning, and a fault with the reason of a normal change posts one."""
 
+from datetime import datetime
 from typing import Any
 
 import pytest
@@ -24,6 +25,7 @@ class Store(World):
         self.leader: str | None = None
         self.reasons: dict[str, str] = {}  # by pod; a pod without a reason does not answer
         self.created = 0
+        self.serving_since: dict[str, datetime] = {}  # by pod
 
     @property
     def pods(self) -> dict[str, dict[str, Any]]:
@@ -60,6 +62,10 @@ class Store(World):
             readiness = {"ready": reason == "Serving", "reason": reason, "message": "m", "log": {"lagSeconds": 0}}
             abilities = {"apis": ["http", "etcd"], "features": [feature.value for feature in Feature]}
             document = {**readiness, **abilities, "leader": leader}
+            if reason == "Serving":
+                seconds = (self.now - self.serving_since.setdefault(name, self.now)).total_seconds()
+                document["start"] = {"source": "log", "phase": "done", "seconds": 500}
+                document["load"] = {"uptimeSeconds": 500 + seconds}
             self.replicas.statuses[pods[name]["status"]["podIP"]] = parse_replica_status(document)
 
     def create_pod(self) -> str:
@@ -253,6 +259,43 @@ async def test_a_replica_that_never_serves_warns_once_although_another_one_start
     await store.start_pods(1)
     await store.run(200)
     assert store.warnings == [("ReplicasNotReady", 1)]
+
+
+async def test_a_pod_that_stays_unready_although_its_replica_serves_warns() -> None:
+    store = await running()
+    store.probe("store-1-2", is_ready=False)  # as for a sidecar
+    await store.run(119)
+    assert store.warnings == []
+    await store.run(1)
+    assert store.warnings == [("ReplicasNotReady", 1)]
+
+
+async def test_pods_that_never_start_warn_although_they_are_replaced_each_minute() -> None:
+    store = await running()
+    await store.stop_pod("store-1-2")
+    for _ in range(2):
+        name = store.create_pod()
+        await store.run(60)
+        store.kube.pods.remove(store.pods[name])
+    assert store.warnings == [("ReplicasNotReady", 1)]
+
+
+async def test_the_loss_of_all_replicas_warns_at_once() -> None:
+    store = await running()
+    for name in store.pods:
+        store.probe(name, is_ready=False)
+    await store.run()
+    assert store.warnings == [("ReplicasNotReady", 1)]
+
+
+async def test_a_pod_that_its_own_scheduler_ignores_is_named_in_the_warning() -> None:
+    store = Store(podTemplate={"schedulerName": "typo"})
+    await store.run()
+    name = store.create_pod()
+    store.pods[name]["status"] = {"conditions": [{"type": "Ready", "status": "False"}]}
+    await store.run(120)
+    assert store.warnings == [("ReplicasNotReady", 1)]
+    assert "waits for the scheduler typo" in store.last_event["message"]
 
 
 async def test_a_crash_warns_at_once_and_not_again_when_it_lasts() -> None:
