@@ -12,13 +12,15 @@ from msgspec import structs
 
 from sharedlogkv.api.status import MapStatus, ReportedProblem, StoreStatus
 from sharedlogkv_operator.core.access.access_file import Issuer
-from sharedlogkv_operator.core.errors import KafkaRefused, KafkaTimeout
+from sharedlogkv_operator.core.errors import KafkaRefused, KafkaTimeout, KubeRefused
 from sharedlogkv_operator.core.model.conditions import ConditionStatus
 from sharedlogkv_operator.manager import workers
+from sharedlogkv_operator.manager.autoscaling import AutoscalingLoop
 from sharedlogkv_operator.manager.workers import Controller
 from sharedlogkv_operator.metrics import Metrics
 from tests.support.operator.fakes import FakeKafka, never
-from tests.support.operator.world import LEADER_IP, START, World, failing
+from tests.support.operator.jobs import BACKUP
+from tests.support.operator.world import LEADER_IP, START, World, failing, settled
 from tests.support.virtual_time import run
 from tests.unit.operator.access_file import build_user
 
@@ -259,6 +261,66 @@ def test_a_silent_kafka_delays_neither_an_edit_nor_a_lost_topic_of_another(monke
             del world.kafka.topics[TOPIC]
             await asyncio.sleep(INTERVAL + 0.1)
             assert world.condition("TopicReady").status is not ConditionStatus.TRUE
+
+    run(scenario())
+
+
+@pytest.mark.asyncio
+async def test_a_store_is_settled_only_by_a_pass_that_leaves_its_status_as_it_is():
+    world = await settled()
+    world.wait(60)
+    await world.reconcile()
+    assert (await world.reconcile()).settled is not None
+    del world.status["endpoint"]
+    assert (await world.reconcile()).settled is None
+    assert (await world.reconcile()).settled is not None
+
+
+@pytest.mark.asyncio
+async def test_a_store_with_a_failed_write_is_not_settled_although_its_status_stays():
+    world = await settled(spec={"backup": BACKUP})
+    del world.kube.children["CronJob", "demo", "store"]
+    world.kube.interfere = failing("apply_child", KubeRefused("forbidden"))
+    for _ in range(3):
+        world.wait(60)
+        world.take_writes()
+        result = await world.reconcile()
+    assert (world.condition("Ready").status, world.take_writes()) == (ConditionStatus.TRUE, ["apply_child"])
+    assert result.settled is None
+
+
+@pytest.mark.asyncio
+async def test_a_check_asks_for_a_pass_once_the_report_on_the_certificates_is_outdated():
+    world = await settled()
+    world.wait(60)
+    await world.reconcile()
+    last = await world.reconcile()
+    world.now = last.settled.access.valid_until - timedelta(seconds=1)
+    assert await world.reconciler.check(last) is not None
+    world.wait(1)
+    assert await world.reconciler.check(last) is None
+
+
+def test_the_load_of_a_quiet_store_is_read_from_its_checks(monkeypatch):
+    async def scenario():
+        async with running() as world:
+            read_status, asked = world.replicas.read_status, []
+            monkeypatch.setattr(world.replicas, "read_status", lambda *where: asked.append(1) or read_status(*where))
+            loop = AutoscalingLoop(
+                world.kube,
+                world.replicas,
+                registry=world.scaling_registry,
+                reporter=None,
+                metrics=world.metrics,
+                enqueue=world.controller.queue.add,
+                now=lambda: world.now,
+                find_recent_statuses=world.controller.find_recent_statuses,
+            )
+            for _ in range(8):
+                await asyncio.sleep(INTERVAL)
+                await loop.sync_all()
+            assert world.metrics.registry.get_sample_value("slkv_operator_scaling_syncs_total") == 8
+            assert len(asked) == 8
 
     run(scenario())
 
