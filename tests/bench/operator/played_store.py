@@ -68,12 +68,14 @@ class PlayedStore:
     def add_replica(self, name: str, address: str, *, is_new: bool) -> None:
         """Add a replica. The first one begins a term, and if its pod is new, also an election."""
         if not self.addresses:
-            self._term, self._elected_at = self.position - 1, time.monotonic() + is_new * _ELECTION_SECONDS
+            self._term = self.position if is_new else self.position - 1  # A new leader's claim is the next record.
+            self._elected_at = time.monotonic() + is_new * _ELECTION_SECONDS
         self.addresses[name] = address
 
     def build_page(self, replica: str, path: str, sample: Sample) -> Page | None:
         """Return the page of a replica, or None if the sample lacks the path."""
-        leader = next(iter(self.addresses), None) if time.monotonic() >= self._elected_at else None
+        is_elected = time.monotonic() >= self._elected_at and self.position > self._term
+        leader = next(iter(self.addresses), None) if is_elected else None
         page = (sample.leader if replica == leader else sample.follower).get(path)
         if page is None or path != "/status":
             return page
