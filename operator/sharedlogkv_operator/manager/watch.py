@@ -307,6 +307,13 @@ def _find_secrets(resource: Resource) -> set[ObjectKey]:
     return {ObjectKey("Secret", resource.identity.namespace, name) for name in names}
 
 
+class _NoDiffBase(kopf.AnnotationsDiffBaseStorage):
+    """Spares kopf two copies of the object for each event. Only change handlers need them, and we have none."""
+
+    def build(self, **_: object) -> kopf.BodyEssence:  # type: ignore[override]  # kopf passes only keywords.
+        return {}
+
+
 def _build_settings(kinds: Sequence[str]) -> kopf.OperatorSettings:
     settings = kopf.OperatorSettings()
     settings.posting.enabled = False
@@ -325,4 +332,5 @@ def _build_settings(kinds: Sequence[str]) -> kopf.OperatorSettings:
     settings.process.ultimate_exiting_timeout = None  # Otherwise kopf schedules a SIGKILL when it is cancelled.
     # kopf removes its finalizer where it finds it. The default name may belong to another kopf operator.
     settings.persistence.finalizer = f"{GROUP}/kopf"
+    settings.persistence.diffbase_storage = _NoDiffBase()
     return settings
