@@ -81,7 +81,7 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger(__name__)
 
-ADMIN_LIMITS = Limits(connections=256, idle_timeout_seconds=25.0)
+ADMIN_LIMITS = Limits(connections=256, idle_timeout_seconds=65.0)
 """The idle timeout is short, so that a scraper that leaks connections cannot block the kubelet's probes. It is
 long enough for the operator to keep its connection between two checks."""
 

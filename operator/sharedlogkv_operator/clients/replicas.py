@@ -23,8 +23,9 @@ DOCUMENT_LIMIT_BYTES: Final = 64 * 1024
 REQUESTS_LIMIT: Final = 64
 """The most concurrent requests. Further requests wait, and their timeout begins afterwards."""
 
-KEEP_ALIVE_SECONDS: Final = 20.0
-"""A connection stays open for the next check. It takes about 70 kB, but a handshake costs as much as ten requests."""
+KEEP_ALIVE_SECONDS: Final = 60.0
+"""A connection takes about 70 kB, but a handshake costs as much as ten requests. So it outlasts even a late check.
+Otherwise the handshakes of a busy operator would keep its checks late."""
 
 _contexts: weakref.WeakValueDictionary[str, ssl.SSLContext] = weakref.WeakValueDictionary()
 """The contexts of the open connections, by their CAs. aiohttp reuses a connection only for the same context."""

@@ -259,6 +259,6 @@ async def test_a_connection_serves_later_requests_also_after_those_to_a_thousand
     assert len({connection for connection, _ in requests}) == 1
 
 
-def test_a_connection_outlasts_the_default_interval_and_the_operator_ends_it_first() -> None:
+def test_a_connection_outlasts_checks_that_are_late_and_the_operator_ends_it_first() -> None:
     longest_interval = Config("image").resync_seconds * (1 + RESYNC_JITTER)
-    assert longest_interval < KEEP_ALIVE_SECONDS < ADMIN_LIMITS.idle_timeout_seconds
+    assert 3 * longest_interval < KEEP_ALIVE_SECONDS < ADMIN_LIMITS.idle_timeout_seconds
