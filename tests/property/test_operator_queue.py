@@ -6,7 +6,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
-from sharedlogkv_operator.manager.queue import Backoff, WorkQueue
+from sharedlogkv_operator.manager.queue import HEAD_START_SECONDS, Backoff, WorkQueue
 from tests.support.virtual_time import VirtualTimeLoop
 
 KEYS = st.sampled_from(["a", "b", "c", "d"])
@@ -60,6 +60,8 @@ class QueueMachine(RuleBasedStateMachine):
     @precondition(lambda self: self.owed - self.running)
     @rule()
     def take(self) -> None:
+        if self.running:
+            self.wait(2 * HEAD_START_SECONDS)
         key = self.runner.run(asyncio.wait_for(self.queue.get(), 0.01))
         assert key not in self.running
         assert key in self.owed

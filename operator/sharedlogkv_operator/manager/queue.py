@@ -15,17 +15,19 @@ Invariants:
 3. If a key has several delays, the earliest one applies.
 4. Changed keys (`add`) go before due keys (`add_after`), so regular checks do not delay changes. After
    `CHANGES_IN_A_ROW` changed keys, one due key gets its turn. Each lane is first in, first out.
-5. At most `group_limit` keys of one group run at a time. Its other keys keep their places, and occupy no worker.
+5. While a changed key runs, a due key first waits for `HEAD_START_SECONDS`. So a short pass has the processor.
+6. At most `group_limit` keys of one group run at a time. Its other keys keep their places, and occupy no worker.
 """
 
 import asyncio
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
-from itertools import chain
+from itertools import chain, takewhile
 from typing import Final, NamedTuple
 
 CHANGES_IN_A_ROW: Final = 8
+HEAD_START_SECONDS: Final = 0.3
 BACKOFF_FACTOR: Final = 2.0
 JITTER: Final = 0.3
 
@@ -201,7 +203,9 @@ class WorkQueue:
 
     def _find_next(self) -> str | None:
         running = Counter(run.group for run in self._runs.values())
-        lanes = (self._changed, self._due) if self._changes_in_a_row < CHANGES_IN_A_ROW else (self._due, self._changed)
+        latest = self._clock() - HEAD_START_SECONDS * any(run.has_changed for run in self._runs.values())
+        due = takewhile(lambda key: self._due[key] <= latest, self._due)
+        lanes = (self._changed, due) if self._changes_in_a_row < CHANGES_IN_A_ROW else (due, self._changed)
         return next((key for key in chain(*lanes) if running.get(self._find_group(key), 0) < self._group_limit), None)
 
     def _add_delayed(self, key: str) -> None:
@@ -212,6 +216,7 @@ class WorkQueue:
             self._due[key] = self._clock()
             self._on_add()
             self._wake_one()
+            asyncio.get_running_loop().call_later(HEAD_START_SECONDS * 1.1, self._wake_one)
 
     def _wake_one(self) -> None:
         while self._waiters:

@@ -73,6 +73,19 @@ def test_the_keys_of_a_full_group_keep_their_places_and_let_other_keys_pass() ->
     run_virtual(scenario())
 
 
+@pytest.mark.parametrize(("pass_seconds", "start_seconds"), [(0.1, 0.1), (60, 0.33)])
+def test_a_due_key_waits_for_a_short_pass_of_a_changed_key_but_not_for_a_long_one(pass_seconds, start_seconds) -> None:
+    async def scenario() -> None:
+        queue, began = build(), now()
+        queue.add("changed")
+        asyncio.get_running_loop().call_later(pass_seconds, queue.done, await queue.get())
+        queue.add_after("due", 0)
+        assert await queue.get() == "due"
+        assert now() - began == pytest.approx(start_seconds)
+
+    run_virtual(scenario())
+
+
 def test_many_changes_do_not_starve_due_keys() -> None:
     async def scenario() -> None:
         queue = build()
