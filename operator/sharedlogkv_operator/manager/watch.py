@@ -310,7 +310,7 @@ def _find_secrets(resource: Resource) -> set[ObjectKey]:
 class _NoDiffBase(kopf.AnnotationsDiffBaseStorage):
     """Spares kopf two copies of the object for each event. Only change handlers need them, and we have none."""
 
-    def build(self, **_: object) -> kopf.BodyEssence:  # type: ignore[override]  # kopf passes only keywords.
+    def build(self, **_: object) -> kopf.BodyEssence:
         return {}
 
 
