@@ -107,6 +107,12 @@ class MemoryPartition:
         self.wake()
         return first
 
+    def compact(self) -> None:
+        """Compact the whole log at once."""
+        self._compaction = None
+        for _ in self._compact_in_steps():
+            pass
+
     def _compact_in_steps(self) -> Iterator[bool]:
         """Compact the records that the log has now, and yield True after each step. Appends may run in between.
 

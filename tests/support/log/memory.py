@@ -47,12 +47,6 @@ class MemoryBroker(MemoryPartition):
         self._fault: Fault | None = None
         self._late: list[tuple[Sequence[Entry], ProducerIdentity]] = []
 
-    def compact(self) -> None:
-        """Compact the whole log now."""
-        self._compaction = None
-        for _ in self._compact_in_steps():
-            pass
-
     @property
     def fault(self) -> Fault | None:
         """The current fault; None if there is none."""

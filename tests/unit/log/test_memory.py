@@ -10,7 +10,7 @@ from sharedlogkv_replica.core.records import START, Entry, Position
 from sharedlogkv_replica.errors import LogRefused, LogTruncated, LogUnavailable, OutcomeUnknown
 from sharedlogkv_replica.log.memory import COMPACT_FROM_RECORDS, COMPACTION_STEP_RECORDS, MemoryLog, MemoryPartition
 from tests.support.log.contract import LogContract, TransactionContract
-from tests.support.log.memory import SHORT_SECONDS, Fault, MemoryBroker, MemorySite
+from tests.support.log.memory import SHORT_SECONDS, Fault, MemorySite
 from tests.support.log.site import append, numbered, opened, read_to
 
 
@@ -130,7 +130,7 @@ async def test_compaction_keeps_the_newest_record_of_each_key_at_its_offset(site
 @pytest.mark.asyncio
 async def test_compaction_drops_a_deletion_after_the_tombstone_time() -> None:
     now_ms = 1_000_000
-    partition = MemoryBroker(tombstone_seconds=10, now_ms=lambda: now_ms)
+    partition = MemoryPartition(tombstone_seconds=10, now_ms=lambda: now_ms)
     log = MemoryLog(partition)
     await append(log, Entry(b"a", None), Entry(b"b", b"1"))
     now_ms += 10_000

@@ -6,7 +6,7 @@ Unlike `Partition`, this module does not confirm an answer (ADR 57). Use it only
 import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from typing import Final, NamedTuple
+from typing import Final
 
 from confluent_kafka.admin import ResourceType
 
@@ -19,13 +19,6 @@ from sharedlogkv.kafka.cluster.produce import PARTITION
 
 OVERVIEW_LIMIT: Final = 100
 """The most topics in one request. Their settings take about 200 kB, and tens of milliseconds to decode."""
-
-
-class Offsets(NamedTuple):
-    """The first offset and the high watermark of a partition."""
-
-    first: int
-    end: int
 
 
 async def describe_topics(
@@ -42,13 +35,13 @@ async def describe_topics(
 
 async def find_offsets(
     brokers: Brokers, topics: Mapping[str, Metadata], *, timeout_seconds: float
-) -> dict[str, Offsets]:
-    """Return the offsets of each topic whose leader tells them in time."""
+) -> dict[str, tuple[int, int]]:
+    """Return the first offset and the high watermark of each topic whose leader tells them in time."""
     epochs_by_leader: dict[Address, dict[str, int]] = {}
     for name, metadata in topics.items():
         if (partition := metadata.partitions.get(PARTITION)) and (leader := metadata.brokers.get(partition.leader_id)):
             epochs_by_leader.setdefault(leader, {})[name] = partition.leader_epoch
-    offsets: dict[str, Offsets] = {}
+    offsets: dict[str, tuple[int, int]] = {}
 
     async def ask(leader: Address, epochs: Mapping[str, int]) -> None:
         with suppress(ConnectionError, TimeoutError):
@@ -59,7 +52,7 @@ async def find_offsets(
             for name in epochs:
                 (first_code, first), (end_code, end) = firsts[name], ends[name]
                 if first_code == end_code == 0:
-                    offsets[name] = Offsets(first, end)
+                    offsets[name] = first, end
 
     await asyncio.gather(*(ask(leader, epochs) for leader, epochs in epochs_by_leader.items()))
     return offsets
