@@ -9,6 +9,9 @@ PLURAL: Final = "sharedlogkvs"
 STORE_LABEL: Final = f"{GROUP}/store"
 """On every child and pod: the name of the store."""
 
+MOVE_LABEL: Final = f"{GROUP}/move"
+"""On the second Deployment of a store that moves to another topic, and on its pods."""
+
 PAUSED_ANNOTATION: Final = f"{GROUP}/paused"
 """With "true", running replicas continue, and the operator only updates the status. It revokes no token, and renews no
 certificate. A deletion is still carried out."""
@@ -22,6 +25,9 @@ RESCUE_ANNOTATION: Final = f"{GROUP}/rescue"
 TRANSFER_ANNOTATION: Final = f"{GROUP}/transfer-leader"
 """The leader hands over to the pod with this name. The operator tries for 60 seconds, sends an event, and removes the
 annotation."""
+
+PLUGIN_MANAGER: Final = "slkv"
+"""The field manager of the plugin's writes. Flux removes the fields of managers whose names begin with "kubectl"."""
 
 KAFKA_AUDIENCES: Final = f"{GROUP}/kafka-audiences"
 """An annotation of a service account: the audiences for which the operator may request its tokens."""
@@ -43,6 +49,7 @@ class Feature(StrEnum):
     HISTORY_STARTS = "historyStarts"
     ENCRYPTION = "encryption"
     MAX_TXN_OPS = "maxTxnOps"
+    MOVE = "move"
     QUOTAS = "quotas"
     READ_LIMIT = "readLimit"
     RESCUE = "rescue"

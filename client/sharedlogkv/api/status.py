@@ -30,6 +30,8 @@ Fields:
         as when it stops. It is null after a failover.
     ownership: `owner`, `topicId` and `storeId` in the log, or null for each if the log names no owner. The field is
         null until the whole log is read.
+    successor: The `topic`, its `topicId` and its `bootstrapServers`, if the store has moved there. Otherwise missing.
+    lastLeader: The replica with the newest claim that the map has. Unlike `leader`, it outlasts the loss of the log.
     restore: `state` is `None`, `Awaited`, `Running` or `Finished`. The store refuses its clients in `Awaited` and
         `Running`. `backupRevision` is 0 until a restore begins. The field is null until the whole log is read.
     digest.state: `matches` or `differs` from the leader's digest of the map, or `unchecked`. It also `differs` if a
@@ -153,6 +155,17 @@ class OwnershipStatus(_Part, frozen=True):
     owner: str | None = None
     topic_id: str | None = None
     store_id: str | None = None
+
+
+class Successor(_Part, frozen=True):
+    """`successor`: the topic to which the store has moved."""
+
+    topic: str
+    topic_id: str
+    bootstrap_servers: str
+
+    def __str__(self) -> str:
+        return f"topic {self.topic}, id {self.topic_id}, at {self.bootstrap_servers}"
 
 
 class RestoreProgress(_Part, frozen=True):
@@ -286,6 +299,8 @@ class ReplicaStatus(_Part, frozen=True, kw_only=True):
     replay: ReplayStatus | None = None
     leader: LeaderStatus = LeaderStatus()
     ownership: OwnershipStatus | None = None
+    successor: Successor | UnsetType = UNSET
+    last_leader: str | UnsetType = UNSET
     restore: RestoreProgress | None = None
     digest: DigestStatus = DigestStatus()
     map: MapStatus | None = None

@@ -56,8 +56,10 @@ from dataclasses import dataclass, field
 from typing import Final, NewType, TypeAlias, final
 from urllib.parse import quote, unquote
 
+import msgspec
 import orjson
 
+from sharedlogkv.api.status import Successor
 from sharedlogkv_replica.core.digests import Digest, decode_digest, encode_digest
 from sharedlogkv_replica.core.keys import EXTENSION_PREFIX
 from sharedlogkv_replica.core.records import Entry, Offset, Revision, ValueObject
@@ -280,12 +282,14 @@ class Ownership:
         log_id: id of the log to which the record was appended. In a copied log, it is not the id of the log itself.
         store_id: id of the store, which changes with each take-over.
         previous_store_id: id of the store that was taken over; empty if there was none, and in earlier releases.
+        successor: set if the store has left this log for good.
     """
 
     owner: str
     log_id: str
     store_id: str
     previous_store_id: str = ""
+    successor: Successor | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -595,7 +599,9 @@ def encode_control_record(record: ControlRecord) -> Entry:
             return Entry(_producer_key(producer_id), None)
         case Ownership(owner=owner, log_id=log_id, store_id=store_id):
             previous = {"previous": record.previous_store_id} if record.previous_store_id else {}
-            return Entry(OWNERSHIP_KEY, orjson.dumps({"owner": owner, "topic": log_id, "store": store_id, **previous}))
+            left = {"successor": msgspec.to_builtins(record.successor)} if record.successor else {}
+            identity = {"owner": owner, "topic": log_id, "store": store_id}
+            return Entry(OWNERSHIP_KEY, orjson.dumps({**identity, **previous, **left}))
         case UnreachableReport(term=term, replica=replica, is_candidate=is_candidate):
             return Entry(UNREACHABLE_KEY, orjson.dumps({"term": term, "replica": replica, "candidate": is_candidate}))
         case Compaction(revision=revision):
@@ -662,7 +668,8 @@ def decode_control_record(key: bytes, value: bytes | None) -> ControlRecord | No
             return LeaderNumbering()
         if key == OWNERSHIP_KEY:
             previous = str(fields.get("previous", ""))
-            return Ownership(str(fields["owner"]), str(fields["topic"]), str(fields["store"]), previous)
+            successor = msgspec.convert(fields["successor"], Successor) if "successor" in fields else None
+            return Ownership(str(fields["owner"]), str(fields["topic"]), str(fields["store"]), previous, successor)
         if key == UNREACHABLE_KEY:
             return UnreachableReport(Term(_integer(fields["term"])), str(fields["replica"]), bool(fields["candidate"]))
         return _decode_extension(key, fields)
