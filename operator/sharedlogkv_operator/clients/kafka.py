@@ -110,6 +110,13 @@ class KafkaAdmin(Protocol):
         """Returns the high watermark of partition 0, or None if no leader of the partition tells it."""
         ...
 
+    async def read_cluster_id(self) -> str | None:
+        """Returns the cluster's id in the latest metadata, without a request. Call `describe_topic` first.
+
+        The id is None if the brokers name none. Some services name another id in each answer.
+        """
+        ...
+
     async def count_brokers(self) -> int:
         """Returns the number of live brokers."""
         ...
@@ -238,6 +245,10 @@ class ConfluentAdmin:
                 async with self._request("list_offsets", name):
                     return await self._admin.find_offset(partition, boundary, timeout_seconds=OFFSET_SECONDS)
         return None
+
+    async def read_cluster_id(self) -> str | None:
+        """See `KafkaAdmin`."""
+        return self._admin.brokers.cluster_id
 
     async def count_brokers(self) -> int:
         """See `KafkaAdmin`."""

@@ -9,8 +9,11 @@ import pickle
 import uuid
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
+from contextvars import ContextVar
 from dataclasses import replace
 from typing import Any
+
+from msgspec import structs
 
 from sharedlogkv.api.moves import MoveRequest
 from sharedlogkv.api.reasons import Reason
@@ -508,13 +511,24 @@ class FakeKafka:
         self.hidden: set[str] = set()  # not reported
         self.calls: list[str] = []
         self.logins: list[StoreLogin] = []
+        self.cluster_ids: dict[str, str | None] = {}  # by bootstrap servers; other addresses have an id of their own
+        self._servers = ContextVar("servers", default="")  # of the task's current `borrow`
 
     @asynccontextmanager
     async def borrow(self, bootstrap_servers: str, login: StoreLogin = NO_LOGIN) -> AsyncIterator[KafkaAdmin]:
         """See `KafkaClusters`."""
         with self._call("borrow"):
             self.logins.append(login)
-        yield self
+        outer = self._servers.get()
+        self._servers.set(bootstrap_servers)
+        try:
+            yield self
+        finally:
+            self._servers.set(outer)
+
+    async def read_cluster_id(self) -> str | None:
+        """See `KafkaAdmin`."""
+        return self.cluster_ids.get(self._servers.get(), f"cluster-at-{self._servers.get()}")
 
     async def describe_topic(self, name: str, bound_id: str | None = None) -> ObservedTopic | None:
         """See `KafkaAdmin`."""
@@ -629,6 +643,7 @@ class FakeReplicas:
         self.acceptances: list[str] = []
         self.acceptance_error = ""
         self.moves: list[tuple[str, MoveRequest]] = []
+        self.write_changes: list[tuple[str, bool]] = []  # the address, and True for a stop
 
     async def read_status(self, ip: str, login: ReplicaLogin) -> ReplicaStatus:
         """See `ReplicaClient`."""
@@ -660,6 +675,13 @@ class FakeReplicas:
         if self.acceptance_error:
             raise ReplicaUnreachable(self.acceptance_error)
         self.acceptances.append(ip)
+
+    async def set_writes(self, ip: str, login: ReplicaLogin, *, stops: bool) -> None:
+        """See `ReplicaClient`."""
+        self.write_changes.append((ip, stops))
+        if ip not in self.statuses:
+            raise ReplicaUnreachable("nobody is there")
+        self.statuses[ip] = structs.replace(self.statuses[ip], writes="Stopped" if stops else "Accepted")
 
     async def move_clients(self, ip: str, login: ReplicaLogin, move: MoveRequest) -> None:
         """See `ReplicaClient`."""

@@ -96,6 +96,14 @@ class KafkaAdminContract:
         assert await admin.describe_topic(topic) is None
 
     @pytest.mark.asyncio
+    async def test_the_cluster_has_the_same_id_with_and_without_the_topic(self, admin: KafkaAdmin, topic: str) -> None:
+        assert await admin.describe_topic(topic) is None
+        cluster_id = await admin.read_cluster_id()
+        await admin.create_topic(CreateTopic(topic, 1, {}))
+        assert cluster_id
+        assert await admin.read_cluster_id() == cluster_id
+
+    @pytest.mark.asyncio
     async def test_there_is_a_broker(self, admin: KafkaAdmin) -> None:
         assert await admin.count_brokers() >= 1
 

@@ -64,6 +64,11 @@ class Brokers:
         links = [self._shared_links[address] for address in self._addresses if address in self._shared_links]
         return "; ".join(link.problem for link in links[:FAILURES_LIMIT]) or "no answer in time"
 
+    @property
+    def cluster_id(self) -> str | None:
+        """The cluster's id in the last believed answer; None if there is no such answer, or it names no id."""
+        return self._believed.cluster_id
+
     def shared_link(self, address: Address) -> Link:
         """Return the link for short requests to this broker."""
         if address not in self._shared_links:

@@ -192,3 +192,11 @@ class TestWrongBrokers:
 
         world.ours.edit = lambda metadata: replace(metadata, cluster_id=str(now()))
         run(scenario)
+
+    def test_the_cluster_id_comes_from_the_description_of_a_topic(self, world):
+        async def scenario(admin):
+            assert await admin.read_cluster_id() is None
+            await admin.describe_topic("log")
+            assert await admin.read_cluster_id() == "ours"
+
+        run(scenario)
