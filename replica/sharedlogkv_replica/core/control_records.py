@@ -62,6 +62,7 @@ import orjson
 from sharedlogkv.api.status import Successor
 from sharedlogkv_replica.core.digests import Digest, decode_digest, encode_digest
 from sharedlogkv_replica.core.keys import EXTENSION_PREFIX
+from sharedlogkv_replica.core.move_source import MoveSource
 from sharedlogkv_replica.core.records import Entry, Offset, Revision, ValueObject
 
 CLAIM_KEY: Final = b"\x00L"
@@ -336,6 +337,7 @@ class Restore:
         backup_store: id of the store that the backup names; empty if it names none.
         backup_id: id of the backup; empty if it has none.
         auth_revision: the store's auth revision before the first user or role was loaded; 0 until then.
+        source: None unless the restore is the copy of a move. Its `checksum` is then the content that it has opened.
     """
 
     phase: RestorePhase
@@ -346,6 +348,7 @@ class Restore:
     backup_store: str = ""
     backup_id: str = ""
     auth_revision: int = 0
+    source: MoveSource | None = None
 
     @property
     def is_finished(self) -> bool:
@@ -613,6 +616,8 @@ def encode_control_record(record: ControlRecord) -> Entry:
                 backup |= {"backupStore": record.backup_store, "backupId": record.backup_id}
             if record.auth_revision:
                 state["authRevision"] = record.auth_revision
+            if record.source is not None:
+                backup["source"] = msgspec.to_builtins(record.source)
             return Entry(RESTORE_KEY, orjson.dumps(state | backup))
         case UrlAnnouncement(url=url, store_id=store_id, is_configured=is_configured):
             return Entry(_url_key(url), orjson.dumps({"store": store_id, "configured": is_configured}))
@@ -844,6 +849,7 @@ def _decode_restore(fields: Mapping[str, object]) -> Restore:
         backup_store=str(fields.get("backupStore", "")),
         backup_id=str(fields.get("backupId", "")),
         auth_revision=_integer(fields.get("authRevision", 0)),
+        source=msgspec.convert(fields.get("source"), MoveSource | None),
     )
 
 

@@ -24,7 +24,7 @@ from sharedlogkv_replica.core.lease.lease_records import Lease, decode_lease, ha
 from sharedlogkv_replica.core.lease.lease_timers import LeaseTimers
 from sharedlogkv_replica.core.records import LeaseId
 from sharedlogkv_replica.core.revisions import record_bound_bytes
-from sharedlogkv_replica.core.storage.entry_hash import RunningSum
+from sharedlogkv_replica.core.storage.entry_hash import HASH_MASK, RunningSum
 from sharedlogkv_replica.core.storage.garbage import Garbage, untrack
 from sharedlogkv_replica.core.storage.key_index import KeyIndex
 from sharedlogkv_replica.core.storage.sharded_dict import ShardedDict
@@ -50,6 +50,7 @@ class Leases:
             the keys that begin with a zero byte.
         checkpoint_count: number of leases with a checkpoint.
         sum: the sum of the hashes of the granted leases.
+        grant_sum: the same sum without their checkpoints.
         timers: the deadlines; None unless this replica leads.
         is_paused: True during a restore. No timer starts, so each lease has its whole time to live afterwards.
         garbage: the containers that are no longer used.
@@ -62,6 +63,7 @@ class Leases:
         self.orphans: Final[dict[LeaseId, None]] = {}
         self.checkpoint_count = 0
         self.sum: Final = RunningSum()
+        self.grant_sum = 0
         self.timers: LeaseTimers | None = None
         self.is_paused = False
         self.garbage: Final = garbage
@@ -92,9 +94,12 @@ class Leases:
                 self.timers.add(lease_id)
 
     def _count(self, key: bytes, lease: Lease, growth: int) -> None:
-        self.sum.add(key, growth * hash_lease(key, lease))
+        hashed = hash_lease(key, lease)
+        self.sum.add(key, growth * hashed)
         if lease.checkpoint_epoch:
             self.checkpoint_count += growth
+            hashed = hash_lease(key, lease.without_checkpoint())
+        self.grant_sum = (self.grant_sum + growth * hashed) & HASH_MASK
 
     def _charge(self, previous: Lease | None, lease: Lease | None) -> None:
         if lease is not None:  # first, so that a checkpoint leaves a placed lease at its quota
@@ -196,7 +201,7 @@ class Leases:
         self.orphans.clear()
         self._quota_users.clear()
         self.sum.clear()
-        self.checkpoint_count = 0
+        self.checkpoint_count = self.grant_sum = 0
 
 
 @final
