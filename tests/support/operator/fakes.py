@@ -21,6 +21,7 @@ from sharedlogkv.api.status import ReplicaStatus
 from sharedlogkv_operator.clients.kafka import KafkaAdmin, ListedTopic
 from sharedlogkv_operator.core.access.access_file import Issuer
 from sharedlogkv_operator.core.access.store_secrets import ReplicaLogin
+from sharedlogkv_operator.core.children.adoption import KEPT_LABEL
 from sharedlogkv_operator.core.children.manifests import REPLICAS_SELECTOR
 from sharedlogkv_operator.core.errors import (
     KafkaRefused,
@@ -76,6 +77,14 @@ def _refuse_second_controller(live, manifest):
     owners = [*get_objects(live, "metadata", "ownerReferences"), *get_objects(manifest, "metadata", "ownerReferences")]
     if len({owner["uid"] for owner in owners if owner.get("controller")}) > 1:
         raise KubeRefused("Only one reference can have Controller set to true")
+
+
+def _keep_second_owners(live, new):
+    """Add the references that a merge patch has set. Server-side apply keeps the items of other field managers."""
+    applied = get_objects(new, "metadata", "ownerReferences")
+    owners = get_objects(live, "metadata", "ownerReferences")
+    if others := [owner for owner in owners if not owner.get("controller") and owner not in applied]:
+        new["metadata"]["ownerReferences"] = [*applied, *_copy(others)]
 
 
 class FakeKube:
@@ -231,6 +240,9 @@ class FakeKube:
                 if "status" in old:
                     new["status"] = old["status"]
                 _refuse_second_controller(old, new)
+                _keep_second_owners(old, new)
+                if KEPT_LABEL in kept.get("labels", {}):  # set by a merge patch, too
+                    new["metadata"]["labels"][KEPT_LABEL] = kept["labels"][KEPT_LABEL]
                 if "paused" in old.get("spec", {}):  # set by a merge patch, which is another field manager
                     new["spec"]["paused"] = old["spec"]["paused"]
                     new["metadata"]["labels"] |= {
@@ -277,6 +289,7 @@ class FakeKube:
             uid = replaces["metadata"].get("uid") if replaces else str(uuid.uuid4())
             stored = {"metadata": _copy(replaces["metadata"])} if replaces else {}  # it has other managers
             _merge(stored, {**manifest, "metadata": {**manifest["metadata"], "uid": uid}})
+            _keep_second_owners(replaces or {}, stored)
             self.put_secret(stored)
             return _copy(self.secrets[key])
 
@@ -288,7 +301,10 @@ class FakeKube:
                 return
             if child["metadata"]["uid"] != uid:
                 raise KubeUnavailable("the uid in the precondition does not match")
-            self.remove(child, orphan=orphan)
+            if kind == "SharedLogKV":
+                self.delete(namespace, name)
+            else:
+                self.remove(child, orphan=orphan)
 
     async def merge_patch(self, kind, namespace, name, patch):
         """See `KubeClient`."""
@@ -316,19 +332,29 @@ class FakeKube:
         return self.children.get((kind, namespace, name))
 
     def remove(self, owner, *, orphan):
-        """Remove a child, a ReplicaSet or a pod, and remove or orphan its dependents."""
+        """Remove an object, and remove or orphan its dependents. A dependent with another existing owner stays."""
         self.children = {key: child for key, child in self.children.items() if child is not owner}
         self.secrets = {key: secret for key, secret in self.secrets.items() if secret is not owner}
         self.replica_sets = [item for item in self.replica_sets if item is not owner]
         self.pods = [item for item in self.pods if item is not owner]
-        for item in [*self.replica_sets, *self.pods]:
+        self._collect_dependents(owner, [*self.replica_sets, *self.pods], orphan=orphan)
+        if owner.get("kind") == "Secret":
+            self._collect_dependents(owner, [*self.children.values(), *self.secrets.values()], orphan=orphan)
+
+    def _collect_dependents(self, owner, objects, *, orphan):
+        for item in objects:
             owners = get_objects(item, "metadata", "ownerReferences")
             others = [each for each in owners if "uid" not in each or each["uid"] != owner["metadata"].get("uid")]
             if len(others) < len(owners):
-                if orphan:
+                if orphan or any(map(self._exists, others)):
                     item["metadata"]["ownerReferences"] = others
+                    self._touch(item)
                 else:
                     self.remove(item, orphan=False)
+
+    def _exists(self, reference):
+        objects = [*self.resources.values(), *self.children.values(), *self.secrets.values(), *self.replica_sets]
+        return any(each.get("metadata", {}).get("uid") == reference.get("uid", "") for each in objects)
 
     async def list_pods(self, namespace: str, selector: str, *, fresh: bool = False) -> Sequence[Manifest]:
         """See `KubeClient`."""
@@ -470,12 +496,7 @@ class FakeKube:
         if "deletionTimestamp" not in metadata or metadata.get("finalizers"):
             return
         del self.resources[metadata["namespace"], metadata["name"]]
-
-        def stays(child: Manifest) -> bool:
-            return all(owner["uid"] != metadata["uid"] for owner in get_objects(child, "metadata", "ownerReferences"))
-
-        self.children = {key: child for key, child in self.children.items() if stays(child)}
-        self.secrets = {key: secret for key, secret in self.secrets.items() if stays(secret)}
+        self._collect_dependents(body, [*self.children.values(), *self.secrets.values()], orphan=False)
 
     def _call(self, name: str) -> "_Interfered":
         self.calls.append(name)

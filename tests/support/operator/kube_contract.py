@@ -23,6 +23,8 @@ from sharedlogkv_operator.core.json_fields import JsonObject
 from sharedlogkv_operator.core.model.events import build_event
 from sharedlogkv_operator.core.model.outcome import Event
 from sharedlogkv_operator.core.model.resource import Resource, ScalingMode, SecretRole, parse_resource
+from sharedlogkv_operator.core.topic.keeper import build_keeper, plan_keeping
+from tests.support.cluster.kubernetes import until
 from tests.support.operator.world import START
 
 Manifest = dict[str, Any]
@@ -202,6 +204,32 @@ class KubeContract:
             with pytest.raises(KubeUnavailable):
                 await write_token(site, b"c", replaces=outdated)
         assert parse_entries(await site.kube.get_secret(site.namespace, "store-admin")) == {"token": b"b"}
+
+    @pytest.mark.asyncio
+    @pytest.mark.parametrize("first", ["SharedLogKV", "Secret"])
+    async def test_a_second_owner_outlasts_writes_and_children_go_with_their_last_owner(
+        self, site: KubeSite, first: str
+    ) -> None:
+        kube, namespace, resource = site.kube, site.namespace, await get(site)
+        service = build_service(resource, kubernetes_version=(1, 29))
+        uids = {"SharedLogKV": resource.identity.uid}
+        uids["Secret"] = (await kube.write_secret(build_keeper(resource), replaces=None))["metadata"]["uid"]
+        for child in (await kube.apply_child(service), await write_token(site, b"a", replaces=None)):
+            patch = plan_keeping(child, resource.identity, keeper_uid=uids["Secret"])
+            await kube.merge_patch(child["kind"], namespace, child["metadata"]["name"], patch)
+        await kube.apply_child(add_metadata(service, "labels", {"a": "b"}))
+        await write_token(site, b"b", replaces=await kube.get_secret(namespace, "store-admin"))
+
+        async def have_owners() -> bool:
+            children = await site.read("Service", "store"), await kube.get_secret(namespace, "store-admin")
+            owners = [each and {owner["uid"] for owner in each["metadata"]["ownerReferences"]} for each in children]
+            return owners == [set(uids.values()) or None] * 2
+
+        assert await have_owners()
+        for kind in sorted(uids, key=lambda each: each != first):
+            uid = uids.pop(kind)
+            await kube.delete_child(kind, namespace, "store-last-copy" if kind == "Secret" else "store", uid=uid)
+            await until(have_owners, what=f"the garbage collection after the {kind}", timeout_seconds=60)
 
     @pytest.mark.asyncio
     async def test_a_write_does_not_bring_back_a_deleted_secret(self, site: KubeSite) -> None:

@@ -6,6 +6,8 @@ after `kubectl delete --cascade=orphan`. Such objects are recognized by the oper
 The children of a store that was deleted a moment ago have a reference to the former uid, too. They are not adopted,
 because a new store must not inherit its tokens or its topic. Their `managedFields` still name the operator, whereas a
 restored copy names the tool that has restored it.
+
+Children with a keeper (`core.topic.keeper`) are the exception: they have outlived their store in order to be adopted.
 """
 
 from collections.abc import Mapping
@@ -24,6 +26,10 @@ REMOVABLE_FIELDS: Final[Mapping[str, tuple[str, ...]]] = {
 }
 """The part of each kind in which a manifest may lack fields of an earlier manifest, as a path in `managedFields`."""
 
+KEPT_LABEL: Final = f"{names.GROUP}/kept"
+"""On a Deployment that has outlived its store: the Unix time of the deletion, or "adopted". It is a label, because an
+annotation would raise the Deployment's generation."""
+
 
 def is_owned(live: JsonObject, identity: Identity) -> bool:
     """Return True if the object has an owner reference to this store."""
@@ -35,10 +41,26 @@ def names_store(owner: JsonObject, identity: Identity) -> bool:
     return (owner.get("kind"), owner.get("name")) == (constants.KIND, identity.name)
 
 
+def name_keeper(store_name: str) -> str:
+    """Return the name of the Secret that keeps the store's children."""
+    return f"{store_name}-last-copy"
+
+
+def names_keeper(owner: JsonObject, store_name: str) -> bool:
+    """Return True if the owner reference names a keeper of this store."""
+    return (owner.get("kind"), owner.get("name")) == ("Secret", name_keeper(store_name))
+
+
+def is_kept(live: JsonObject, store_name: str) -> bool:
+    """Return True if the store's keeper is an owner of the object."""
+    return any(names_keeper(owner, store_name) for owner in get_objects(live, "metadata", "ownerReferences"))
+
+
 def is_leftover(live: JsonObject, identity: Identity) -> bool:
     """Return True if a former store of this name owns the object, so that the garbage collector will delete it."""
     owners = get_objects(live, "metadata", "ownerReferences")
-    return not is_owned(live, identity) and any(names_store(owner, identity) for owner in owners)
+    stays = is_owned(live, identity) or is_kept(live, identity.name)
+    return not stays and any(names_store(owner, identity) for owner in owners)
 
 
 def is_orphan(live: JsonObject, identity: Identity) -> bool:
@@ -80,7 +102,8 @@ def build_adoption_patch(kind: str, live: JsonObject, identity: Identity) -> Jso
         "ownerReferences": [build_owner_reference(identity), *others],
     }
     if kind != "Secret":  # Without its digest, the child is applied again, and so the operator manages its fields.
-        patch["labels"] = {constants.DIGEST_LABEL: None}
+        kept = {KEPT_LABEL: "adopted"} if kind == "Deployment" and is_kept(live, identity.name) else {}
+        patch["labels"] = {constants.DIGEST_LABEL: None, **kept}
     if (managed_fields := _take_over_fields(kind, live)) is not None:
         patch["managedFields"] = managed_fields
     return {"metadata": patch}
