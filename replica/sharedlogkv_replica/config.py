@@ -252,6 +252,9 @@ class Config:
     await_restore: bool = declare(
         "false", parse_boolean, "whether a new store refuses its clients until a backup is restored: true or false"
     )
+    moving_in: bool = declare(
+        "false", parse_boolean, "whether /readyz fails until the awaited restore is finished: true or false"
+    )
     default_consistency: ConsistencyLevel = declare("eventual", _level, "consistency level of a read that sets none")
     default_max_lag_seconds: float = declare(
         "1",

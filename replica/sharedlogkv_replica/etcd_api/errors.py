@@ -11,6 +11,7 @@ from typing import Final, TypeAlias
 from google.protobuf.message import DecodeError
 
 from sharedlogkv_replica import errors
+from sharedlogkv_replica.core.writes.stop_errors import StoreLeft, WriteAfterSwitch, WritesStopped
 from sharedlogkv_replica.errors import AccessDenied, DenialReason
 from sharedlogkv_replica.grpc_server import status
 from sharedlogkv_replica.grpc_server.status import StatusError
@@ -39,6 +40,8 @@ _INVALID_MANAGEMENT: Final = status.INVALID_ARGUMENT, "etcdserver: invalid auth 
 _INVALID_TOKEN: Final = status.UNAUTHENTICATED, "etcdserver: invalid auth token"
 _NO_LEADER: Final = status.UNAVAILABLE, "etcdserver: no leader"
 _NOT_CAPABLE: Final = status.FAILED_PRECONDITION, "etcdserver: not capable"
+_NOT_SENT: Final = status.UNAVAILABLE, "there is no connection available"
+"""clientv3 repeats a write only after this text (`isSafeRetryMutableRPC`). Use it only if nothing was written."""
 _PERMISSION_DENIED: Final = status.PERMISSION_DENIED, "etcdserver: permission denied"
 _STOPPED: Final = status.UNAVAILABLE, "etcdserver: server stopped"
 _TIMED_OUT: Final = status.UNAVAILABLE, "etcdserver: request timed out"
@@ -75,6 +78,8 @@ STATUSES: Final[Mapping[type[BaseException], Status]] = {
     errors.NoLeader: _NO_LEADER,
     errors.Fenced: _NO_LEADER,
     errors.LogUnavailable: _NO_LEADER,
+    WritesStopped: _NOT_SENT,
+    WriteAfterSwitch: _NOT_SENT,
     errors.ShareUsedUp: _TOO_MANY_REQUESTS,
     errors.LogRefused: (status.UNAVAILABLE, "etcdserver: unhealthy cluster"),
     errors.OutcomeUnknown: _TIMED_OUT,
@@ -87,6 +92,7 @@ STATUSES: Final[Mapping[type[BaseException], Status]] = {
 
 CODES: Final[Mapping[type[BaseException], int]] = {
     errors.InvalidAccount: status.INVALID_ARGUMENT,
+    StoreLeft: status.UNAVAILABLE,
     errors.LeaderTooOld: status.FAILED_PRECONDITION,
 }
 """The errors that etcd does not have. No client compares their texts, so they keep their own."""

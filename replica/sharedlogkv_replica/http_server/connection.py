@@ -657,6 +657,10 @@ class HttpConnection(ServedConnection):
             self._close()
         self._end_long_waits()
 
+    def end_streams(self) -> None:
+        """See `ServedConnection`. An idle connection stays until its next response: a write may be on its way."""
+        self._end_long_waits()
+
     def measure_pinned_share(self) -> float:
         """See `ServedConnection`."""
         return 1.0 if self._is_pipelined or self.has_unresumable_stream() else 0.0

@@ -12,6 +12,7 @@ from typing import Final
 import orjson
 
 from sharedlogkv_replica import errors
+from sharedlogkv_replica.core.writes.stop_errors import StoreLeft, WritesStopped
 from sharedlogkv_replica.http_server.messages import Request, Response
 
 logger = logging.getLogger(__name__)
@@ -321,6 +322,7 @@ _SLUGS: Final[dict[type[BaseException], str]] = {
     errors.Overloaded: "overloaded",
     errors.TransactionTooLarge: "transaction-too-large",
     errors.WaitTimeout: "read-timeout",
+    WritesStopped: "log-unavailable",
 }
 
 
@@ -339,6 +341,7 @@ def problem(
     headers: bytes = b"",
     state: bytes | None = None,
     close: bool = False,
+    retry_after: bytes = RETRY_AFTER,
     **members: int | str,
 ) -> Response:
     """Return the response that reports the problem `slug`.
@@ -349,11 +352,12 @@ def problem(
         headers: more header lines, each with its line end.
         state: see `Response.state`.
         close: whether to close the connection after this response.
+        retry_after: the header line for a problem that may pass.
         members: further members of the document.
     """
     kind = PROBLEMS[slug]
     document = {"type": TYPE_PREFIX + slug, "title": kind.title, "status": kind.status, "detail": detail, **members}
-    headers = CONTENT_TYPE + (RETRY_AFTER if kind.retry else b"") + headers
+    headers = CONTENT_TYPE + (retry_after if kind.retry else b"") + headers
     return Response(kind.status, headers, orjson.dumps(document), state=state, close=close)
 
 
@@ -369,6 +373,8 @@ def report_error(error: BaseException) -> Response:
         if error.oldest_time is None:
             return problem("history-gone", str(error))
         return problem("history-gone", str(error), oldestTime=error.oldest_time, wasEmpty=error.was_empty)
+    if isinstance(error, StoreLeft):  # the next connection may reach a replica of the new log
+        return problem("log-unavailable", str(error), retry_after=b"Retry-After: 0\r\n")
     slug = _SLUGS.get(type(error))
     if slug is not None:
         return problem(slug, str(error))

@@ -29,6 +29,7 @@ class HttpServer:
 
     def __init__(self, state: ServerState) -> None:
         self.state = state
+        self._has_left = False
         state.handler.guard.connections.find_capacity = self._count_affordable_connections
         self._connections: Listener[ServedConnection] = Listener()
         self._sweeper: asyncio.TimerHandle | idle.Timer | None = None
@@ -88,6 +89,8 @@ class HttpServer:
             if connection in self._connections:  # it may have been closed since the sweep began
                 connection.decay_work()
                 connection.sweep()
+                if self._has_left and not connection.is_refused:
+                    connection.end_streams()
         del connections[-_SWEEP_CONNECTIONS:]
         if connections:
             self._sweeper = asyncio.get_running_loop().call_later(0, self._sweep_some, connections)
@@ -110,6 +113,10 @@ class HttpServer:
     def drain(self) -> None:
         """Close each connection after the next request that it receives. New connections are still accepted."""
         self.state.draining = True
+
+    def set_left(self, has_left: bool) -> None:  # a listener
+        """Send clients to other replicas while the store has left this replica's log. Each sweep ends the streams."""
+        self._has_left = self.state.draining = has_left
 
     def stop_listening(self) -> None:
         """Accept no more connections. Idempotent."""

@@ -3,6 +3,7 @@
 from typing import Final
 
 from sharedlogkv_replica.core.writes.branch_rules import steps_bound_bytes
+from sharedlogkv_replica.core.writes.stop_errors import StoreLeft, WritesStopped
 from sharedlogkv_replica.core.writes.transactions import BranchResult, LeaseState, TransactionResult, WriteResult
 from sharedlogkv_replica.errors import (
     FutureRevision,
@@ -104,6 +105,8 @@ def response_of(number: int, result: WriteResult | BaseException) -> PeerRespons
         return ErrorResponse(number, _KINDS[StoreFull], str(result)[:_TEXT_LIMIT], result.keys)
     if isinstance(result, ShareUsedUp):
         return ErrorResponse(number, _KINDS[LogUnavailable], str(result)[:_TEXT_LIMIT], is_share_used_up=True)
+    if isinstance(result, (WritesStopped, StoreLeft)):
+        return ErrorResponse(number, _KINDS[LogUnavailable], str(result)[:_TEXT_LIMIT])
     kind = _KINDS.get(type(result), "outcome-unknown")  # type: ignore[arg-type] # any class may be looked up
     return ErrorResponse(number, kind, str(result)[:_TEXT_LIMIT])
 

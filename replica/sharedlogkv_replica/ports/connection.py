@@ -90,6 +90,10 @@ class ServedConnection(asyncio.Protocol):
     def _drop_everything(self) -> None:
         """Forget all input and output, and cancel the reads in progress."""
 
+    def end_streams(self) -> None:
+        """End the watches and other long calls, so that the client repeats them on a new connection."""
+        self.finish()
+
     def abort(self) -> None:
         """Close the connection immediately, and drop unsent responses."""
         self._transport.abort()

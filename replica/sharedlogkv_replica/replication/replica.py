@@ -8,6 +8,7 @@ from typing import Final
 
 from sharedlogkv import __version__
 from sharedlogkv.api import reasons
+from sharedlogkv.api.status import Successor
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core import records
 from sharedlogkv_replica.core.control_records import Ownership
@@ -28,6 +29,7 @@ from sharedlogkv_replica.errors import (
     NotReady,
     ReadOnlyStore,
     ReplicaError,
+    RestoreRefused,
     WaitTimeout,
 )
 from sharedlogkv_replica.log.base import LogDescription, SharedLog
@@ -192,6 +194,11 @@ class Replica:
             return _STOPPING
         return replace(readiness, message=f"{readiness.message}; {reason}") if reason else readiness
 
+    @property
+    def is_moving_in(self) -> bool:
+        """True while a move has not opened this replica's store. No Service must select the replica then."""
+        return self._settings.is_moving_in and self.state.is_restoring
+
     def require_ready(self) -> None:
         """Raise NotReady unless this replica answers data requests."""
         if not self.state.readiness.ready:
@@ -289,6 +296,28 @@ class Replica:
         """
         return self.write_path.transfer(successor)
 
+    async def leave(self, successor: Successor, *, content: str | None, is_decided: bool) -> None:
+        """Switch the store to `successor` (`commit/switch.py`). A repetition changes nothing.
+
+        Args:
+            successor: the log that has the store from now on.
+            content: the store leaves only if `describe_content` returns this; None accepts any content.
+            is_decided: True to leave at once and without conditions. The record follows when the log takes it.
+
+        Raises:
+            RestoreRefused: the writes are not stopped, the content differs, or the store has another successor.
+            NotReady, NoLeader, LogUnavailable, LogRefused: this request has written nothing.
+            OutcomeUnknown: the record may be in the log, or may still be written.
+        """
+        if self.ownership.successor is None and is_decided:
+            self.ownership.leave(successor)
+            self.state.check_owner()
+            self.write_path.append_switch_later(successor)
+        elif self.ownership.successor is None:
+            await self.write_path.append_switch(successor, content)
+        if (known := self.ownership.successor) is not None and known.topic_id != successor.topic_id:
+            raise RestoreRefused(f"the store has already moved to {known}")
+
     def skip_revisions(self, lost_revision: int) -> None:
         """Let the store skip the revisions up to `lost_revision`, unless it has done so.
 
@@ -344,6 +373,7 @@ class Replica:
             OutcomeUnknown: the barrier may have been appended; ask again.
             LogRefused: this replica has no permission to write to the log, or is read-only.
         """
+        self.state.require_not_left()
         self.state.require_attached()
         try:
             return await self.write_path.read_index(timeout_seconds)

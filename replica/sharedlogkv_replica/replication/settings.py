@@ -28,6 +28,7 @@ class ReplicaSettings:
             0 disables this.
         idempotency_seconds: limit of the time for which requests are remembered; None: the log's compaction lag.
         awaits_restore: see `AppliedState.await_restore`. It needs the write mode `Leader`.
+        is_moving_in: see `Replica.is_moving_in`.
         records_users: False if the records that this replica appends name no user.
     """
 
@@ -44,4 +45,5 @@ class ReplicaSettings:
     shed_at_lag_seconds: float
     idempotency_seconds: float | None
     awaits_restore: bool
+    is_moving_in: bool = False
     records_users: bool = True

@@ -51,6 +51,8 @@ def build_status(replica: Replica) -> ReplicaStatus:
         replay=_describe_replay(replica),
         leader=_describe_leader(replica),
         ownership=_describe_ownership(replica.ownership.current) if state.has_map else None,
+        successor=replica.ownership.successor or UNSET,
+        last_leader=state.parts.last_leader or UNSET,
         restore=_describe_restore(state.parts.restore, is_restoring=state.is_restoring) if state.has_map else None,
         digest=DigestStatus(state.digest_check.state.value),
         map=describe_map(replica) if state.has_map else None,

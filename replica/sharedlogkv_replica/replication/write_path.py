@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Final
 
 from sharedlogkv.api.reasons import Reason
+from sharedlogkv.api.status import Successor
 from sharedlogkv_replica.aio import idle
 from sharedlogkv_replica.aio.completion import CompletionQueue, fail
 from sharedlogkv_replica.core.control_records import QUOTAS_VERSION
@@ -20,6 +21,7 @@ from sharedlogkv_replica.errors import (
     LogUnavailable,
     NoLeader,
     ReplicaError,
+    RestoreRefused,
 )
 from sharedlogkv_replica.log.base import SharedLog
 from sharedlogkv_replica.replication.commit.committer import CommitSettings, Committer
@@ -27,6 +29,7 @@ from sharedlogkv_replica.replication.commit.leader_committer import LeaderCommit
 from sharedlogkv_replica.replication.commit.loss_reporter import report_losses
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
 from sharedlogkv_replica.replication.commit.plain_committer import PlainCommitter
+from sharedlogkv_replica.replication.commit.switch import Switch
 from sharedlogkv_replica.replication.commit.url_announcer import UrlAnnouncer
 from sharedlogkv_replica.replication.commit.write_queue import SINGLE_RECORD_OVERHEAD_BYTES, QueueLimits
 from sharedlogkv_replica.replication.commit.write_stopper import STOPPED, WriteStopper, find_stop_error
@@ -106,6 +109,13 @@ class WritePath:
     def request_stop(self, *, stops: bool) -> None:
         """See `WriteStopper.request`."""
 
+    async def append_switch(self, successor: Successor, content: str | None) -> None:
+        """See `Switch.append`."""
+        raise RestoreRefused("this replica is read-only, so it can't append the record of a switch")
+
+    def append_switch_later(self, successor: Successor) -> None:
+        """See `Switch.append_later`."""
+
     def list_silences(self) -> list[tuple[str, float]]:
         """Return the loops of this write mode, each with the seconds since its last sign of life."""
         return [("an append or claim", committer.append_age_seconds) for committer in self.committers]
@@ -140,12 +150,18 @@ class _AppendingPath(WritePath):
     barrier_committer: PlainCommitter
 
     def __init__(
-        self, settings: ReplicaSettings, follower: Follower, committer: Committer, barrier_committer: PlainCommitter
+        self,
+        settings: ReplicaSettings,
+        log: SharedLog,
+        follower: Follower,
+        committer: Committer,
+        barrier_committer: PlainCommitter,
     ) -> None:
         super().__init__(settings, follower)
         self.committer, self.barrier_committer = committer, barrier_committer
         self.committers = list(dict.fromkeys((committer, barrier_committer)))
         self._stopper = WriteStopper(self._state, committer, barrier_committer)
+        self._switch = Switch(log, self._state, self._stopper, barrier_committer)
         follower.note_lost(settings.lost_revision)
 
     def start(self, tasks: asyncio.TaskGroup) -> None:
@@ -154,17 +170,19 @@ class _AppendingPath(WritePath):
         reports = report_losses(self._follower, self.barrier_committer, has_leader=self.leader_mode is not None)
         tasks.create_task(reports, name="loss-reporter")
         tasks.create_task(self._stopper.run(), name="write-stopper")
+        tasks.create_task(self._switch.run(), name="switch")
 
     def _find_refusal(self, transaction: Transaction) -> ReplicaError | None:
         state = self._state
         if state.ownership.refusal is not None:
-            return LogRefused(state.ownership.refusal)
+            has_left = state.ownership.successor is not None
+            return find_stop_error(state, transaction) if has_left else LogRefused(state.ownership.refusal)
         if not state.follows_log and state.has_map:
             return LogUnavailable(f"{state.detached_by}; do not restart the replica; nothing was written")
         return find_stop_error(state, transaction) if state.are_writes_stopped else None
 
     def warnings(self) -> dict[Reason, str]:
-        stopped = STOPPED if self._state.are_writes_stopped else ""
+        stopped = STOPPED if self._state.are_writes_stopped and self._state.ownership.successor is None else ""
         return {
             Reason.WRITES_REFUSED: self.barrier_committer.fence_gate.refusal,
             Reason.WRITES_UNFENCED: self.barrier_committer.fence_gate.warning,
@@ -178,6 +196,12 @@ class _AppendingPath(WritePath):
 
     def request_stop(self, *, stops: bool) -> None:
         self._stopper.request(stops=stops)
+
+    async def append_switch(self, successor: Successor, content: str | None) -> None:
+        await self._switch.append(successor, content, None if self.leader_mode is None else self.leader_mode.committer)
+
+    def append_switch_later(self, successor: Successor) -> None:
+        self._switch.append_later(successor)
 
 
 class _LeaderlessPath(_AppendingPath):
@@ -220,9 +244,14 @@ class _LeaderPath(_AppendingPath):
     leader_mode: LeaderMode
 
     def __init__(
-        self, settings: ReplicaSettings, follower: Follower, leader_mode: LeaderMode, barrier_committer: PlainCommitter
+        self,
+        settings: ReplicaSettings,
+        log: SharedLog,
+        follower: Follower,
+        leader_mode: LeaderMode,
+        barrier_committer: PlainCommitter,
     ) -> None:
-        super().__init__(settings, follower, leader_mode.committer, barrier_committer)
+        super().__init__(settings, log, follower, leader_mode.committer, barrier_committer)
         self.leader_mode = leader_mode
         if settings.awaits_restore:
             self._state.await_restore()
@@ -266,7 +295,7 @@ class _LeaderPath(_AppendingPath):
         return self.leader_mode.view
 
     def has_leader(self) -> bool:
-        return self.leader_mode.election_driver.has_leader()
+        return self._state.ownership.successor is None and self.leader_mode.election_driver.has_leader()
 
     def is_latest(self) -> bool:
         return self.leader_mode.local_leader.is_latest()
@@ -295,7 +324,7 @@ def build_write_path(
     plain = PlainCommitter(log, follower.state, window, shared, is_writer=leader is None)
     if leader is None:
         plain.queue.throttle = log.throttle
-        return _LeaderlessPath(settings, follower, plain, plain)
+        return _LeaderlessPath(settings, log, follower, plain, plain)
     committer = LeaderCommitter(log, follower.state, window, shared)
     committer.queue.throttle = log.throttle
     leader_mode = LeaderMode(
@@ -308,4 +337,4 @@ def build_write_path(
         value_limit_bytes=settings.value_limit_bytes,
         find_broker_zone=lambda: log.broker_zone,
     )
-    return _LeaderPath(settings, follower, leader_mode, plain)
+    return _LeaderPath(settings, log, follower, leader_mode, plain)

@@ -82,9 +82,12 @@ class ReadWaits:
         Raises:
             TokenOfAnotherLog: the map can never contain the token.
             ConsistencyUnavailable: this replica does not support the consistency level.
+            StoreLeft: only the replicas of the store's next log can answer.
         """
         context = self._read_context(options.level)
         decision = decide(options.level, token, context=context, max_lag_ms=options.max_lag_ms)
+        if options.level is not ConsistencyLevel.EVENTUAL or not isinstance(decision, AnswerNow):
+            self._replica.state.require_not_left()
         match decision:
             case AnswerNow():
                 return None

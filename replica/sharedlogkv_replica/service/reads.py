@@ -169,6 +169,7 @@ class Reads:
         except WaitTimeout as error:
             self._counters.read_timeouts += 1
             raise self._replica.explain(error) from None
+        self._replica.state.require_not_left()  # the wait may have ended behind the record of the switch
         self._state.require_ready()
 
     def confirm(self, call: Call) -> None:

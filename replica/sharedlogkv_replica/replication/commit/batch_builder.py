@@ -13,6 +13,7 @@ with a record that says so (`core/revisions.py`).
 |---|---|
 | The map has not applied the leader's last batch. | none: writes can't be planned, and heartbeats continue |
 | The log does not name its owner yet (`core/leadership/ownership.py`). | the owner; writes wait until the map has it |
+| The store leaves the log (`switch.py`). | the owner with the successor |
 | The log has lost records (`core/lost_revisions.py`). | a skip; writes wait until the map has it |
 | The log lacks accounts or leases (`recovery_writer.py`). | their records |
 | The log's summary of the deletions is getting old (`core/changes/deletions.py`). | a new summary |
@@ -34,6 +35,7 @@ from sharedlogkv_replica.core.control_records import (
     Restore,
     RestorePhase,
     Term,
+    WriteStopEnd,
     encode_control_record,
 )
 from sharedlogkv_replica.core.leadership.ownership import first_revision_after_take_over
@@ -111,21 +113,28 @@ class BatchBuilder:
         self._next_summary_at = clock.monotonic() + FIRST_SUMMARY_SECONDS
         self._recovery_writer = RecoveryWriter(self._state, self._queue)
 
-    def build(self, term: Term | None, *, is_writer: bool, is_due: bool) -> SentBatch | None:
+    def build(
+        self, term: Term | None, *, is_writer: bool, is_due: bool, switch: Ownership | None = None
+    ) -> SentBatch | None:
         """Return the next batch, with its writes taken from the queue. Return None if there is nothing to append.
 
         Args:
             term: term of the batch header; None for a batch without a header.
             is_writer: False if the batch may only be a heartbeat or a barrier.
             is_due: True if a heartbeat or a barrier needs a batch, even if there is nothing to write.
+            switch: the only record of the batch, if the store leaves the log.
         """
         is_map_behind = self.is_map_behind
         ownership = self._state.ownership.missing_record() if is_writer and not is_map_behind else None
         planner = self._create_planner(term, ownership)
         writes: list[PlannedWrite] = []
         skips = is_writer and not is_map_behind and self._state.lost.pending > 0
-        if ownership is not None:
+        if switch is not None:
+            planner.entries.append(encode_control_record(switch))
+        elif ownership is not None:
             planner.entries.append(encode_control_record(ownership))
+            if self._state.ownership.successor is not None:  # a take-over reopens the log
+                planner.entries.append(encode_control_record(WriteStopEnd()))
         elif skips:
             planner.entries.extend(self._fill_lost_offsets() if term is None else self._skip_lost_revisions(planner))
         elif is_writer and term is not None and not is_map_behind and (own := self._plan_own_records()):

@@ -22,6 +22,7 @@ A record proves something only if the log can't lose it any more. Some logs show
 the acknowledgement of its claim, which makes all earlier records durable too.
 """
 
+import asyncio
 from collections.abc import Sequence
 
 from sharedlogkv_replica.core.control_records import BatchHeader, ControlRecord, Term, rules_out_batches, term_of
@@ -92,8 +93,9 @@ class InDoubtBatches:
 
     @property
     def has_writes(self) -> bool:
-        """True if any of the batches is more than a heartbeat or a barrier."""
-        return any(batch.writes for batch in self._batches.values())
+        """True if a write may still be acknowledged. Without its log, a batch stays in doubt beyond all deadlines."""
+        now = asyncio.get_running_loop().time()
+        return any(pending.deadline > now for batch in self._batches.values() for pending, _ in batch.writes)
 
     def add(self, batch: SentBatch) -> None:
         """Add a batch that is about to be sent."""

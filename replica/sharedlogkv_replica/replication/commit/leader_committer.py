@@ -6,6 +6,7 @@ Caller's duties, beside those of `committer.py`: call `attach_election` before `
 record that the map applies, and `map_lost` when the map is dropped.
 """
 
+import asyncio
 import contextlib
 import math
 import secrets
@@ -14,8 +15,11 @@ from typing import Final, Protocol
 
 from sharedlogkv.kafka.cluster.channel import SLOWEST_UPLOAD_BYTES_PER_SECOND
 from sharedlogkv_replica.aio import clock
+from sharedlogkv_replica.aio.completion import fail
 from sharedlogkv_replica.core.control_records import (
+    BatchHeader,
     ControlRecord,
+    Ownership,
     ProducerIdentity,
     Resignation,
     Term,
@@ -23,7 +27,7 @@ from sharedlogkv_replica.core.control_records import (
 )
 from sharedlogkv_replica.core.records import Entry, Offset
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
-from sharedlogkv_replica.errors import Fenced, NoLeader, OutcomeUnknown, ReplicaError
+from sharedlogkv_replica.errors import Fenced, LogUnavailable, NoLeader, OutcomeUnknown, ReplicaError
 from sharedlogkv_replica.log.base import SharedLog
 from sharedlogkv_replica.log.fenced_writer import PREPARED_SECONDS, AcknowledgedClaim, NoClock, NoFence
 from sharedlogkv_replica.replication.commit.committer import (
@@ -114,6 +118,7 @@ class LeaderCommitter(Committer):
         self._fenced_writer = log.fenced_writer()
         self._has_seen_no_fence = False
         self._heartbeat_term: Term | None = None  # None unless a heartbeat is due
+        self._switch_term: Term | None = None  # None unless a switch is in flight or in doubt
 
     def attach_election(self, election: CommitterCallbacks) -> None:
         """Connect the committer to the election."""
@@ -164,9 +169,53 @@ class LeaderCommitter(Committer):
         """Queue a resignation, after `end_term`. The callbacks report its result."""
         self._append_first(lambda: self._resign(encode_control_record(record)))
 
+    def append_switch(self, build_record: Callable[[], Ownership]) -> "asyncio.Future[None]":
+        """Queue a batch with the record of a switch. `build_record` sees the effect of all earlier batches.
+
+        The future ends when the log has the batch. Its errors are those of `build_record`, and:
+            NoLeader, LogUnavailable: nothing was written.
+            OutcomeUnknown: the term has ended, and the next one shows the outcome.
+        """
+        appended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+
+        async def append() -> None:
+            await self._wait_applied()
+            try:
+                if not appended.done():  # otherwise the caller has given up
+                    await self._send_switch(build_record)
+            except ReplicaError as error:
+                fail(appended, error)
+            if not appended.done():
+                appended.set_result(None)
+
+        self._append_first(append)
+        return appended
+
+    async def _send_switch(self, build_record: Callable[[], Ownership]) -> None:
+        if self._state.ownership.successor is not None:
+            return
+        if self.term is None or not self._election.may_append():
+            raise NoLeader(*_NOT_LEADING.args)
+        if self._builder.is_map_behind or self._state.is_leaving or self.in_doubt.has_writes:
+            raise LogUnavailable("the leader has not applied its last batch; nothing was written")
+        record, offset = build_record(), self.committed_offset
+        self._set_switch_term(self.term)
+        await self._commit(record)
+        if self.committed_offset > offset:
+            return
+        if self.term is None:
+            raise OutcomeUnknown("the term has ended during the switch; ask the next leader")
+        self._set_switch_term(None)
+        raise LogUnavailable(f"the log has not taken the switch: {self.failure}")
+
+    def _set_switch_term(self, term: Term | None) -> None:
+        self._switch_term = term
+        self._state.set_leaving(is_leaving=term is not None)
+
     def start_term(self, term: Term) -> None:
         """Accept writes from now on, in the term of the last claim."""
         self.term = term
+        self._set_switch_term(None)
         self.in_doubt.term_began(term)
         state = self._state
         epoch = state.parts.checkpoint_epoch.find(
@@ -195,6 +244,8 @@ class LeaderCommitter(Committer):
 
     def record_applied(self, offset: Offset, record: ControlRecord) -> None:
         """Process a control record that the map has applied. It may show the outcome of a batch."""
+        if self._switch_term is not None and isinstance(record, BatchHeader) and record.term > self._switch_term:
+            self._set_switch_term(None)
         self.in_doubt.record_applied(
             offset,
             record,
@@ -260,7 +311,7 @@ class LeaderCommitter(Committer):
     def _lease_holds(self) -> bool:
         return self._election.read_lease_holds()
 
-    async def _commit(self) -> None:
+    async def _commit(self, switch: Ownership | None = None) -> None:
         if self._builder.is_map_behind:
             await self._wait_applied()
         is_leading = self.term is not None
@@ -268,7 +319,7 @@ class LeaderCommitter(Committer):
             self._election.on_append_deadline()
             return
         term = self.term if is_leading else self._heartbeat_term  # a new leader sends heartbeats before `start_term`
-        batch = self._builder.build(term, is_writer=is_leading, is_due=self._is_batch_due())
+        batch = self._builder.build(term, is_writer=is_leading, is_due=self._is_batch_due(), switch=switch)
         if batch is None:
             return
         self._heartbeat_term = None

@@ -8,8 +8,15 @@ import contextlib
 from typing import Final
 
 from sharedlogkv_replica.core.control_records import WriteStop, WriteStopEnd
-from sharedlogkv_replica.core.writes.transactions import DescribeLease, KeepLeaseAlive, ReadLeaseTtl, Transaction
-from sharedlogkv_replica.errors import LogUnavailable, ReplicaError
+from sharedlogkv_replica.core.writes.stop_errors import StoreLeft, WriteAfterSwitch, WritesStopped
+from sharedlogkv_replica.core.writes.transactions import (
+    DescribeLease,
+    KeepLeaseAlive,
+    ReadLeaseTtl,
+    Transaction,
+    is_read_only,
+)
+from sharedlogkv_replica.errors import ReplicaError
 from sharedlogkv_replica.replication.commit.committer import Committer
 from sharedlogkv_replica.replication.commit.plain_committer import PlainCommitter
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
@@ -21,14 +28,16 @@ STOPPED: Final = (
 )
 
 
-def find_stop_error(state: AppliedState, transaction: Transaction) -> LogUnavailable | None:
+def find_stop_error(state: AppliedState, transaction: Transaction) -> ReplicaError | None:
     """Return the error for a write during a stop; None otherwise. Keepalives go on, so that leases survive it."""
     if not state.are_writes_stopped:
         return None
+    if state.ownership.successor is not None:
+        return (StoreLeft if is_read_only(transaction) else WriteAfterSwitch)(f"{state.ownership.refusal}")
     operations = (*transaction.then, *transaction.otherwise)
     if all(isinstance(operation, (KeepLeaseAlive, DescribeLease, ReadLeaseTtl)) for operation in operations):
         return None
-    return LogUnavailable(f"{STOPPED}; nothing was written")
+    return WritesStopped(f"{STOPPED}; nothing was written")
 
 
 class WriteStopper:
@@ -38,7 +47,7 @@ class WriteStopper:
         self._state = state
         self._committer = committer
         self._barrier_committer = barrier_committer
-        self._is_pending = asyncio.Event()  # until the map has the record of the last request
+        self._is_pending = asyncio.Event()
 
     @property
     def status(self) -> str:
@@ -46,6 +55,11 @@ class WriteStopper:
         if not self._state.are_writes_stopped:
             return "Accepted"
         return "Stopping" if self._committer.has_open_writes else "Stopped"
+
+    @property
+    def is_pending(self) -> bool:
+        """True until the map has the record of the last request."""
+        return self._is_pending.is_set()
 
     def request(self, *, stops: bool) -> None:
         """Stop or resume the writes."""
@@ -57,7 +71,9 @@ class WriteStopper:
         state = self._state
         while True:
             await self._is_pending.wait()
-            if state.follows_log and state.ownership.may_write and state.log_id is not None:
+            if state.ownership.successor is not None:  # a take-over shall find no old request
+                self._is_pending.clear()
+            elif state.follows_log and state.ownership.may_write and state.log_id is not None and not state.is_leaving:
                 stops = state.is_stop_requested
                 with contextlib.suppress(ReplicaError):
                     record = WriteStop(state.log_id) if stops else WriteStopEnd()

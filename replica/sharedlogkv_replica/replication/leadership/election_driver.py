@@ -189,6 +189,7 @@ class ElectionDriver:
         follower.on_reachable = self.check_eligibility
         self._state.subscribe(on_applied=self.on_applied, on_lost=self.on_map_lost)
         self._state.on_dropped = window.clear
+        self._state.left_listeners.append(lambda _: self.check_eligibility())
 
     @property
     def seconds_since_check(self) -> float:

@@ -22,6 +22,7 @@ from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.writes.transactions import Transaction
 from sharedlogkv_replica.replication.commit.leader_committer import LeaderCommitter
 from sharedlogkv_replica.replication.commit.plain_committer import PlainCommitter
+from sharedlogkv_replica.replication.commit.write_stopper import find_stop_error
 from sharedlogkv_replica.replication.follow.follower import Follower
 from sharedlogkv_replica.replication.leadership.cut_off import CutOffDetector
 from sharedlogkv_replica.replication.leadership.election_driver import ElectionDriver
@@ -146,6 +147,7 @@ class LeaderMode:
             find_missing_feature=self._find_missing_feature,
             on_hint=self.election_driver.note_hint,
             explain_wait=self._explain_wait,
+            find_final_error=functools.partial(find_stop_error, self._state),
         )
 
     @property

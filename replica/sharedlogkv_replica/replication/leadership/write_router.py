@@ -100,6 +100,7 @@ class WriteRouter:
         find_missing_feature: Callable[[Transaction], str | None] = lambda _: None,
         on_hint: Callable[[Hint], None] = lambda _: None,
         explain_wait: Callable[[], str] = lambda: "",
+        find_final_error: Callable[[Transaction], ReplicaError | None] = lambda _: None,
     ) -> None:
         """Create a router that knows no leader yet.
 
@@ -110,6 +111,7 @@ class WriteRouter:
             find_missing_feature: returns what the current leader lacks for a transaction; None if it lacks nothing.
             on_hint: called with each hint from the connection to the current leader.
             explain_wait: returns why no leader takes writes; empty if this is not known.
+            find_final_error: returns the error for a write that should not wait for the next leader; otherwise None.
         """
         self._local_leader = local_leader
         self._limits = limits
@@ -117,6 +119,7 @@ class WriteRouter:
         self._find_missing_feature = find_missing_feature
         self._on_hint = on_hint
         self._explain_wait = explain_wait
+        self._find_final_error = find_final_error
         self._view = NO_LEADER
         self._address: str | None = None  # of `leader`, if it is on another replica
         self.leader: Leader | None = None
@@ -267,6 +270,8 @@ class WriteRouter:
         leader = self.leader
         if self._retry_timer is None:
             self._move_returned_to_front()
+        while leader is None and self._waiting and (error := self._find_final_error(self._waiting.first().transaction)):
+            self._give_up(self._take_first(), error)
         while self._waiting and leader is not None and leader is self.leader and leader.is_ready:
             if self._retry_timer is not None or (self._probe is not None and not self._probe.done()):
                 return
@@ -275,14 +280,19 @@ class WriteRouter:
                 self._deadlines.discard(pending)
                 self._expire(pending)
                 continue
-            self._waiting.discard(pending)
-            self._room.remove(pending)
-            self._deadlines.discard(pending)
+            self._take_first()
             if pending.done():  # the caller has cancelled it
                 continue
             if self._is_probing:
                 self._probe, pending.on_success = pending, self._end_probing
             self._send(pending, leader)
+
+    def _take_first(self) -> PendingWrite:
+        pending = self._waiting.first()
+        self._waiting.discard(pending)
+        self._room.remove(pending)
+        self._deadlines.discard(pending)
+        return pending
 
     def _is_nearly_expired(self, pending: PendingWrite) -> bool:
         """Return whether a refusal might come after the deadline, which would make the outcome unknown."""

@@ -64,6 +64,7 @@ from sharedlogkv_replica.core.repair.evidence import Detachment, Evidence
 from sharedlogkv_replica.core.repair.rules import Fact, Verdict
 from sharedlogkv_replica.core.storage.foreign_records import find_foreign
 from sharedlogkv_replica.core.storage.store import Event, Store
+from sharedlogkv_replica.core.writes.stop_errors import StoreLeft
 from sharedlogkv_replica.errors import (
     LogUnavailable,
     NotReady,
@@ -124,6 +125,9 @@ class AppliedState:
         detached_by: the error that has detached the map, for people.
         is_log_open: False from the detachment until the log was opened again with its id.
         is_stop_requested: True if this replica was told to stop the writes, until the log says so.
+        is_leaving: True while a record of a switch (`commit/switch.py`) is in flight or in doubt.
+        are_writes_stopped: True if the store takes no writes, and ends no leases (`commit/write_stopper.py`).
+        left_listeners: called with True when the store has left the log, and with False after a take-over.
         open_snapshots: the snapshots that this replica is sending.
         is_unverified: True from the beginning of a snapshot's load until `complete_map`. The state may be wrong.
         log_id: id of the log that is followed; None before it is known.
@@ -175,7 +179,8 @@ class AppliedState:
         self.digest_check, self.difference_reports = self.checks.digest_check, self.checks.reports
         self.detached_by = ""
         self.is_log_open = True
-        self.is_stop_requested = False
+        self.is_stop_requested = self.is_leaving = self.are_writes_stopped = self._has_left = False
+        self.left_listeners: list[Callable[[bool], None]] = []
         self.open_snapshots: list[OpenSnapshot] = []
         self.is_unverified = False
         self.log_id: str | None = None
@@ -213,12 +218,19 @@ class AppliedState:
             self.is_restoring = self._awaits_restore and not self.parts.revisions.has_batch and not len(self.store)
         else:
             self.is_restoring = not self.parts.restore.is_finished
+        is_switched = self.is_leaving or self.ownership.successor is not None
+        self.are_writes_stopped = self.is_stop_requested or self.parts.is_stop_recorded or is_switched
         self.store.leases.is_paused = self.is_restoring or self.are_writes_stopped
 
-    @property
-    def are_writes_stopped(self) -> bool:
-        """True if the store takes no writes, and ends no leases (`commit/write_stopper.py`)."""
-        return self.is_stop_requested or self.parts.is_stop_recorded
+    def set_leaving(self, *, is_leaving: bool) -> None:
+        """Set `is_leaving`."""
+        self.is_leaving = is_leaving
+        self._update_is_restoring()
+
+    def require_not_left(self) -> None:
+        """Raise `StoreLeft` if the store has left the log. Then the map may lack acknowledged writes."""
+        if self.ownership.successor is not None:
+            raise StoreLeft(f"{self.ownership.refusal}")
 
     def request_stop(self, *, stops: bool) -> None:
         """Set `is_stop_requested`."""
@@ -377,7 +389,16 @@ class AppliedState:
 
     def check_owner(self) -> None:
         """Become Ready, unless the log has another owner. A replica that is Ready already stays Ready."""
-        self._update_readiness()
+        if self.has_map:
+            self._update_readiness()
+        if self._has_left != (self.ownership.successor is not None):
+            self._has_left, self.is_stop_requested = not self._has_left, False
+            self.set_leaving(is_leaving=False)
+            for waiters in self._all_waiters if self._has_left else ():
+                waiters.fail_all(StoreLeft(f"{self.ownership.refusal}"))
+            for listener in self.left_listeners:
+                listener(self._has_left)
+        self._update_is_restoring()
         if self.ownership.refusal is not None:
             logger.warning("the log has another owner", extra={"detail": self.ownership.refusal})
 
@@ -510,7 +531,9 @@ class AppliedState:
                     self.check_owner()
             case Claim():
                 self.term, self.leader_version = term_of(offset), record.version
+                self.parts.last_leader = record.replica
             case Resignation():  # compaction may have removed its claim
+                self.parts.last_leader = self.parts.last_leader or record.claim.replica
                 self.term = max(self.term, min(record.term, term_of(offset)))  # a copied log may have lower offsets
             case Compaction():
                 self.parts.previous_compact_revision, self.parts.compact_revision = (

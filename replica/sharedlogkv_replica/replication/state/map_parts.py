@@ -24,6 +24,7 @@ class MapParts:
         last_record_ms: its time by the log's clock; 0 if it is unknown.
         restore: the newest record about a restore; None if there is none.
         is_stop_recorded: True if the log has a `WriteStop` that holds.
+        last_leader: the replica with the newest claim; empty if there is none.
         checkpoint_epoch: tells a new leader which checkpoints of leases it may use.
         superseded_records: the older control records that a snapshot needs.
         lag: how far the map is behind the log.
@@ -38,6 +39,7 @@ class MapParts:
         self.last_record_ms = 0
         self.restore: Restore | None = None
         self.is_stop_recorded = False
+        self.last_leader = ""
         self.checkpoint_epoch = CheckpointEpoch()
         self.superseded_records = SupersededRecords()
         self.lag = LagMeter()
