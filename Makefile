@@ -245,6 +245,10 @@ bench-operator: ## Measure the operator with up to 1,000 stores, in about 20 min
 bench-autoscaling: ## Measure the autoscaler with three kinds of clients, and draw docs/autoscaling.svg
 	@$(PIPELINE) bench-autoscaling
 
+.PHONY: bench-move
+bench-move: ## Measure how long a move to another topic pauses the writes, in about 10 minutes
+	@$(PIPELINE) bench-move
+
 ##@ Release
 
 .PHONY: release

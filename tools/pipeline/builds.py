@@ -34,6 +34,7 @@ SSLSCAN: Final = Stage("sslscan", ("tools/install-debian-packages", "sslscan"), 
 AGE: Final = Stage("age", ("tools/install-debian-packages", "age"), 60)
 WRK: Final = Stage("wrk", ("tools/install-debian-packages", "wrk"), 60)
 ETCD_READER: Final = python("etcd reader", 120, "tests.e2e.scaling.load")
+MOVE_PROGRAMS: Final = python("move programs", 420, "tests.e2e.move.programs")
 SYSTEM_PROGRAMS: Final = (GITOPS, PROMTOOL, SSLSCAN)
 ETCDCTL: Final = python("etcdctl", 90, "tests.etcd.support.programs", "etcdctl")
 ETCD_PROGRAMS: Final = (

@@ -10,7 +10,8 @@ from tools.pipeline.stages import Options, SideBySide, Stage, Testbed, make, pyt
 
 _LOCAL_SUITES: Final = ("tests/unit", "tests/property", "tests/integration")
 _ENCRYPTION_TESTS: Final = "tests/e2e/test_encryption.py"
-_E2E_TESTS: Final = ("tests/e2e", f"--ignore={_ENCRYPTION_TESTS}")
+_MOVE_TESTS: Final = "tests/e2e/test_move.py"
+_E2E_TESTS: Final = ("tests/e2e", f"--ignore={_ENCRYPTION_TESTS}", f"--ignore={_MOVE_TESTS}")
 _E2E_SUBJECTS: Final = {
     "scaling": "test_autoscaling or test_load_shedding.py",
     "memory": "test_memory_growth.py or test_size_limit.py",
@@ -35,6 +36,7 @@ def list_long_stages(options: Options) -> list[LongStage]:
     encrypted_chaos = replace(suites.run_all_nemeses(("--encrypted", "--seconds=900")), name="encrypted nemeses")
     e2e_needs = (*cluster, builds.ETCDCTL, builds.WRK, builds.S3_SERVER)
     encryption = options.pytest("encryption", 1500, _ENCRYPTION_TESTS)
+    moves = options.pytest("moves", 2400, _MOVE_TESTS, "tests/e2e/test_leaks.py")
     system = options.pytest("system slow", 900, "tests/system", "-m", "slow")
     chaos_checks = options.pytest("chaos slow", 1400, "tests/chaos", "-m", "slow")
     scenarios = options.pytest("simulation slow", 500, "tests/simulation", "-m", "slow")
@@ -50,6 +52,7 @@ def list_long_stages(options: Options) -> list[LongStage]:
         LongStage("etcd-encrypted", (*local, *builds.ETCD_PROGRAMS, builds.ETCD_SUITES), [encrypted_etcd]),
         *_list_slow_e2e_stages(options, "e2e", e2e_needs, options.testbed("test", nodes=3)),
         LongStage("encryption", (*cluster, builds.S3_SERVER), options.testbed("encrypt", nodes=1).around(encryption)),
+        LongStage("moves", (*cluster, builds.MOVE_PROGRAMS), options.testbed("moves", nodes=2).around(moves)),
         LongStage(
             "system", (*local, *builds.SYSTEM_PROGRAMS, builds.TESTBED), options.testbed("system").around(system)
         ),

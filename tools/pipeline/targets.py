@@ -225,7 +225,8 @@ TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
         builds.ETCDCTL,
         builds.S3_SERVER,
         builds.WRK,
-        *options.testbed("test", nodes=3).around(options.pytest("e2e", 4700, "tests/e2e")),
+        builds.MOVE_PROGRAMS,
+        *options.testbed("test", nodes=3).around(options.pytest("e2e", 7100, "tests/e2e")),
     ],
     "getting-started": lambda options: [
         *builds.list_cluster_builds(options),
@@ -261,6 +262,12 @@ TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
         builds.ETCD_PROGRAMS[-1],
         *options.testbed("scaling", nodes=2).around(
             options.pytest("autoscaling", 2700, "tests/e2e/measure_autoscaling.py", "--capture=no")
+        ),
+    ],
+    "bench-move": lambda options: [
+        *builds.list_cluster_builds(options),
+        *options.testbed("pause", nodes=2).around(
+            options.pytest("pause of writes", 900, "tests/e2e/measure_move.py", "--capture=no")
         ),
     ],
 }

@@ -43,13 +43,17 @@ class Store:
         return f"{self.namespace}.{self.name}"
 
     def apply(self, **spec: Any) -> None:
-        """Apply examples/minimal.yaml under this name, on this Kafka, with further fields of the spec."""
+        """Apply the result of `build_manifest`."""
+        self.cluster.apply(self.build_manifest(**spec), namespace=self.namespace)
+
+    def build_manifest(self, **spec: Any) -> Manifest:
+        """Return examples/minimal.yaml under this name, on this Kafka, with further fields of the spec."""
         manifest = yaml.safe_load((REPOSITORY / "examples/minimal.yaml").read_text())
         manifest["metadata"]["name"] = self.name
         manifest["spec"]["kafka"]["bootstrapServers"] = self.cluster.environment.kafka
         copies = {"replicationFactor": min(3, self.brokers), "minInSyncReplicas": min(2, self.brokers)}
         manifest["spec"] |= {**spec, "topic": {**copies, **spec.get("topic", {})}}
-        self.cluster.apply(manifest, namespace=self.namespace)
+        return manifest
 
     def get(self) -> Manifest:
         """Return the resource."""
