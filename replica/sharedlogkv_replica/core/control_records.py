@@ -89,7 +89,7 @@ BOOKKEEPING_KEYS: Final = (
 )
 """Prefixes of the records by which replicas only coordinate. A map can go on after the log has lost some of them."""
 
-LEADER_VERSION: Final = 6
+LEADER_VERSION: Final = 7
 """Version of the rules that a leader follows. A claim without a version has version 1."""
 ZERO_BYTE_KEYS_VERSION: Final = 2
 CHECKPOINTS_VERSION: Final = 2
@@ -103,6 +103,8 @@ ACCOUNTS_VERSION: Final = 6
 """The first version that knows users and roles. `core/access/accounts.py` has their records."""
 QUOTAS_VERSION: Final = 6
 """The first version that enforces quotas."""
+MOVE_VERSION: Final = 7
+"""The first version that knows the operations of a move's copy."""
 
 REVISION_LIMIT: Final = 3 << 58
 """Revisions are below this number. It has the 18 digits that the header `slkv-rev` allows, and is below weak ETags."""
@@ -354,6 +356,10 @@ class Restore:
     def is_finished(self) -> bool:
         """True if the store has the whole backup."""
         return self.phase is RestorePhase.FINISHED
+
+    def is_opened_with(self, content: str) -> bool:
+        """Return whether a move has opened the store, with a copy of this content."""
+        return self.is_finished and self.source is not None and self.checksum == content
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,6 +19,14 @@ Endpoints:
     POST /connections/move?share=SHARE: Moves clients (docs/production.md#moving-clients) with this share of the load,
         or with `by=count` of the connections. It chooses at most `limit` connections, and by load none above
         `maxShare`. It also ends up to `bounces` new ones. The body of the 202 is the number of chosen connections.
+    GET /move/content: The `content` of the map as a hash, and the number of its `keys`. A complete copy has the hash of
+        its source. The operator moves a store to another topic with the requests below `/move`. They all need `admin`.
+    GET /move/page?cursor=CURSOR: A page of a copy of the store, with `SLKV-Keys` keys. `SLKV-Cursor` names the next
+        page, if there is one. It needs no log, but the writes must be stopped.
+    POST /move/page: Loads such a page into a store that awaits a restore. A first page removes any earlier copy.
+    POST /move/leave?topic=NAME&topicId=ID&bootstrapServers=SERVERS: Names the successor in the log, if the writes are
+        stopped and the map has the optional `content`. With `decided=true`, this replica leaves at once, without a log.
+    POST /move/open?content=HASH: Opens the copy to clients, if it has this content.
 """
 
 import functools
@@ -33,6 +41,7 @@ from sharedlogkv_replica.core.access.authorization import Action
 from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.core.lost_revisions import MAX_LOST_REVISION
 from sharedlogkv_replica.errors import NoLeader, printable
+from sharedlogkv_replica.http_api.move import PAGE_PATH, build_move_endpoints
 from sharedlogkv_replica.http_server import cors
 from sharedlogkv_replica.http_server.messages import Answer, PendingResponse, Request, Response
 from sharedlogkv_replica.http_server.problems import RequestRefused, problem
@@ -41,6 +50,7 @@ from sharedlogkv_replica.http_server.urls import parse_query
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.replication.status import build_status
 from sharedlogkv_replica.service.guard import Guard
+from sharedlogkv_replica.service.moves import Moves
 from sharedlogkv_replica.service.permissions import Permission, Scope
 from sharedlogkv_replica.service.status import MONITOR
 
@@ -80,6 +90,7 @@ class AdminHandler:
         self.guard = guard
         self._replica = replica
         self._move_clients = move_clients
+        self._moves = Moves(replica)
         endpoints = [
             _build_page("/livez", PUBLIC, self._livez),
             _build_page("/readyz", PUBLIC, self._readyz),
@@ -92,12 +103,13 @@ class AdminHandler:
             _build_request("/writes/stop", functools.partial(replica.write_path.request_stop, stops=True)),
             _build_request("/writes/resume", functools.partial(replica.write_path.request_stop, stops=False)),
             Endpoint((b"POST",), "/connections/move", _ADMIN, self._route_move),
+            *build_move_endpoints(self._moves),
         ]
         self.router = Router(guard, endpoints)
 
     def find_body_limit_bytes(self, request: Request) -> int:
-        """See `Handler`. No path takes a body."""
-        return 0
+        """See `Handler`. Only a page of a move is a body."""
+        return self._moves.page_limit_bytes if request.target.startswith(PAGE_PATH.encode()) else 0
 
     def fast_get(self, target: bytes, request: Request) -> bytes | None:
         """Return None: requests to this port are too rare for a fast path."""
@@ -131,6 +143,8 @@ class AdminHandler:
         A stopping replica still answers requests, but returns 503 here, so that no new clients come.
         """
         readiness = self._replica.readiness
+        if readiness.ready and self._replica.is_moving_in:
+            return Response(503, _TEXT, b"MovingIn: the store has not switched to this topic yet\n")
         if readiness.ready and readiness.reason is not Reason.STOPPING:
             return Response(200, _TEXT, b"ok\n")
         message = readiness.message if self.guard.is_open else "see /status"  # it may name brokers, topics and counts

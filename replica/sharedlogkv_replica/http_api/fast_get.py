@@ -69,7 +69,7 @@ class FastGet:
         state = self._state
         self._head_tick = self._clock.now
         self._head_revision = state.revision
-        self._token_prefix = f"{state.log_id}:".encode("ascii")
+        self._token_prefix = f"{state.token_id}:".encode("ascii")
         self._head = b"".join(
             (begin_head(200, self._clock.date_line), FRESHNESS, VALUE_TYPE, state_headers(state), b'ETag: "')
         )

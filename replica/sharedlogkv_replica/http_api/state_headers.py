@@ -22,8 +22,8 @@ def state_headers(state: StoreState, sent: bytes | None = None) -> bytes:
     """
     if not state.is_ready:
         return b""
-    revision = later(state.revision, sent, state.log_id)
-    return token_header(state.log_id, revision) + lag_header(state)
+    revision = later(state.revision, sent, state.token_id)
+    return token_header(state.token_id, revision) + lag_header(state)
 
 
 def later(revision: Revision, sent: bytes | None, log_id: str) -> Revision:

@@ -85,7 +85,7 @@ class WriteEndpoints:
 
     def result_headers(self, request: Request, result: TransactionResult) -> bytes:
         """Return the header lines of a result: token, lag, and whether it repeats an earlier one."""
-        log_id = self._state.log_id
+        log_id = self._state.token_id
         state = token_header(log_id, later(result.revision, request.token, log_id)) + lag_header(self._state)
         return state + _REPLAYED if result.repeated else state
 
@@ -152,7 +152,7 @@ class WriteEndpoints:
 
     def _build_written_headers(self) -> None:
         """Prepare the headers that all successful writes until the next tick share, except for two revisions."""
-        token = f"SLKV-Token: {self._state.log_id}:%d\r\n".encode("ascii")
+        token = f"SLKV-Token: {self._state.token_id}:%d\r\n".encode("ascii")
         self._written_headers = token + lag_header(self._state) + b'ETag: "%d"\r\n'
         self._written_headers_tick = self._clock.now
 

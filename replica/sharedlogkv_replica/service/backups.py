@@ -11,8 +11,7 @@ from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import FutureLike
 from sharedlogkv_replica.aio.tasks import start_task
 from sharedlogkv_replica.core.access.accounts import ROOT, AccountsCopy
-from sharedlogkv_replica.core.access.copy_records import decode_copies
-from sharedlogkv_replica.core.access.recovery import recover
+from sharedlogkv_replica.core.content import recover_accounts
 from sharedlogkv_replica.core.control_records import ACCOUNTS_VERSION, Ownership, Restore
 from sharedlogkv_replica.core.keys import check_key
 from sharedlogkv_replica.core.leadership.ownership import first_revision_after_take_over
@@ -134,8 +133,7 @@ class Backups:
 
         They include the changes that the log has lost. A store that is closed in doubt counts as closed.
         """
-        logged = self._accounts
-        accounts = recover(logged.copy(), [*logged.kept_copies, *decode_copies(logged.copy_parts)])
+        accounts = recover_accounts(self._accounts)
         if accounts.state.in_doubt and self._users.is_managed:
             accounts = replace(accounts, state=replace(accounts.state, enabled=True))
         return accounts if accounts.users or accounts.roles or accounts.state.enabled else None

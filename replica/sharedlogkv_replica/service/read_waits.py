@@ -121,7 +121,7 @@ class ReadWaits:
         """Return the state of this replica that a decision on a read at `level` needs."""
         replica = self._replica
         return ReadContext(
-            replica.log_id,
+            replica.state.parts.find_token_id(replica.log_id),
             replica.revision,
             staleness_ms=replica.state.staleness_ms() if level is ConsistencyLevel.BOUNDED else None,
             is_latest=level is ConsistencyLevel.LINEARIZABLE and replica.is_latest(),

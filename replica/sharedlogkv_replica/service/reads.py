@@ -147,7 +147,7 @@ class Reads:
 
         The map must reach both `token` and `revision`. `ReadWaits.begin` lists the errors.
         """
-        log_id = self._state.log_id
+        log_id = self._state.token_id
         if revision is not None and (token is None or (token.log_id == log_id and token.revision < revision)):
             token = Token(log_id, revision)
         wait = self._waits.begin(token, options)

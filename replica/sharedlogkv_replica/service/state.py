@@ -62,6 +62,11 @@ class StoreState:
         return log_id
 
     @property
+    def token_id(self) -> str:
+        """The id in consistency tokens. It is known while the replica is ready."""
+        return self._applied.parts.find_token_id(self.log_id)
+
+    @property
     def value_limit_bytes(self) -> int:
         """Current size limit of a value."""
         return self._replica.value_limit_bytes
@@ -76,7 +81,10 @@ class StoreState:
         )
 
     def is_lost(self, revision: int) -> bool:
-        """See `LostRevisions.is_lost`."""
+        """Return whether a log, or a move between logs, has lost the state at this revision."""
+        source = self._applied.parts.find_source(self.log_id)
+        if source is not None and any(before < revision < after for before, after in source.gaps):
+            return True
         return self._applied.lost.is_lost(revision, map_revision=self._applied.parts.revisions.revision)
 
     def lag_ms(self) -> int:

@@ -155,8 +155,9 @@ class WatchService:
     def _find_start(self, after: Start, *, with_previous: bool) -> Revision:
         history = self.history
         if isinstance(after, Token):
-            if after.log_id != self._replica.log_id:
-                raise TokenOfAnotherLog(after.log_id, self._replica.log_id)
+            token_id = self._replica.state.parts.find_token_id(self._replica.log_id)
+            if after.log_id != token_id:
+                raise TokenOfAnotherLog(after.log_id, token_id)
             return after.revision
         if isinstance(after, Moment):
             return find_revision_in_history(self._replica, after)

@@ -9,11 +9,13 @@ A leader announces its version in its claim (`core/control_records.py`). The ver
 | 4 | end the connection at a `RaiseRevision` |
 | 5 | end the connection at a step of a restore |
 | 6 | end the connection at a change of users or roles, and leave them out of a restore |
+| 7 | end the connection at a step of a move's copy |
 """
 
 from sharedlogkv_replica.core.control_records import (
     ACCOUNTS_VERSION,
     ETCD_API_VERSION,
+    MOVE_VERSION,
     RAISE_REVISION_VERSION,
     RESTORE_VERSION,
     ZERO_BYTE_KEYS_VERSION,
@@ -21,7 +23,7 @@ from sharedlogkv_replica.core.control_records import (
 from sharedlogkv_replica.core.storage.store import Store
 from sharedlogkv_replica.core.writes.account_changes import AccountChange
 from sharedlogkv_replica.core.writes.branches import Branch
-from sharedlogkv_replica.core.writes.restores import RestoreStep, changes_accounts
+from sharedlogkv_replica.core.writes.restores import CopyStep, RestoreStep, changes_accounts
 from sharedlogkv_replica.core.writes.transactions import (
     Compact,
     Put,
@@ -41,6 +43,8 @@ def find_missing_feature(transaction: Transaction, store: Store, *, version: int
         version: the version in the leader's claim.
         value_limit_bytes: size of the largest value that the HTTP API accepts.
     """
+    if version < MOVE_VERSION and any(isinstance(each, CopyStep) for each in transaction.then):
+        return "moves"
     if version < ACCOUNTS_VERSION and any(
         isinstance(each, AccountChange) or changes_accounts(each) for each in transaction.then
     ):

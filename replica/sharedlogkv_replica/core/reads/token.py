@@ -6,6 +6,8 @@ writes.
 If a topic is deleted and created again, its revisions begin anew. So a token also contains the id that the log got at
 its creation (Kafka: the topic id, KIP-516). So a copy of a topic refuses the tokens of the original. ETags do not
 contain the id. If offsets number the changes, a copy may therefore use the ETag of another value again.
+
+A store that moves to another topic keeps the id in its tokens (`core/move_source.py`), so its clients need no restart.
 """
 
 import re

@@ -59,10 +59,11 @@ from sharedlogkv_replica.core.writes.account_planner import plan_account_change
 from sharedlogkv_replica.core.writes.branch_planner import BranchPlanner
 from sharedlogkv_replica.core.writes.branches import Branch, Item, StepResult
 from sharedlogkv_replica.core.writes.draft import Draft
+from sharedlogkv_replica.core.writes.idempotency import COPIED_REQUEST_BYTES
 from sharedlogkv_replica.core.writes.plan_locks import PlanLocks
 from sharedlogkv_replica.core.writes.record_writer import RecordWriter
 from sharedlogkv_replica.core.writes.restore_planner import RESTORING, RestorePlanner
-from sharedlogkv_replica.core.writes.restores import BeginRestore, FinishRestore, LoadBackup, RestoreStep
+from sharedlogkv_replica.core.writes.restores import LoadBackup, RestoreStep
 from sharedlogkv_replica.core.writes.transactions import (
     BranchResult,
     CheckpointLease,
@@ -246,7 +247,7 @@ class BatchPlanner:
         operations: tuple[Operation, ...] = transaction.then if succeeded else transaction.otherwise
         first = operations[0] if len(operations) == 1 else None
         is_rare = type(first) is not Put and type(first) is not Branch  # for a struct, a failing `isinstance` is slow
-        if is_rare and isinstance(first, (BeginRestore, LoadBackup, FinishRestore)):
+        if is_rare and isinstance(first, RestoreStep):
             return self._add_restore_step(first)
         if self._restore is not None and not self._restore.is_finished:
             raise LogUnavailable(RESTORING)
@@ -303,6 +304,7 @@ class BatchPlanner:
         limit_bytes = self._room_bytes + ORIGIN_LIMIT_BYTES
         try:
             is_done = planner.run(step)
+            self._writer.require_fits_empty_batch(COPIED_REQUEST_BYTES * len(planner.requests))
             self._check_limits(self._store.size_bytes, may_exceed=True)  # the original may have been that large
             if isinstance(step, LoadBackup) and self._draft.logged_bytes > limit_bytes:
                 raise TransactionTooLarge("the keys do not fit one batch with their users and times; load fewer keys")
@@ -311,6 +313,7 @@ class BatchPlanner:
             raise
         self._draft.leave_out_users(limit_bytes)
         self.revision, self._restore = planner.revision, planner.restore
+        self._requests = {request.id: request for request in planner.requests}
         return TransactionResult(self.revision, is_done, (), bool(self.entries))
 
     def _add_account_change(self, change: AccountChange) -> WriteResult | None:
@@ -379,7 +382,7 @@ class BatchPlanner:
             return self._get(operation)
         elif isinstance(operation, Compact):
             self._compact(operation.revision)
-        elif isinstance(operation, (Branch, RaiseRevision, BeginRestore, LoadBackup, FinishRestore, AccountChange)):
+        elif isinstance(operation, (Branch, RaiseRevision, RestoreStep, AccountChange)):
             raise InvalidTransaction(f"a {type(operation).__name__} must be the only operation of its transaction")
         else:
             return self._run_on_lease(operation, transaction)

@@ -15,6 +15,9 @@ with its requests in log order.
 another one would get a wrong answer. Clients can't cause this, because an id is a cryptographic digest, and its hash
 has 96 bits. They can't fill one bucket either, because a secret seed chooses the bucket.
 
+**Moves.** A window has only hashes. So a move writes its requests into the new log with `hash HEX` as id and as
+fingerprint, which stands for this hash. No id of a client has a blank.
+
 **The log checks a window from a snapshot.** In each digest, the leader writes a `RequestSum`. Replicas forget at
 different moments, so the sum names its requests by *marks*, which all replicas read from the log. The mark of a request
 is the `second` of the last `RequestSum` up to its batch. The sum leaves out the oldest `_MARGIN_SECONDS`, which a
@@ -22,13 +25,15 @@ replica may have forgotten, or may never have read because of compaction.
 """
 
 import enum
+import re
 import struct
 from collections import deque
+from collections.abc import Iterator
 from typing import Final, NamedTuple, TypeAlias
 
 from xxhash import xxh3_64_intdigest, xxh3_128_digest, xxh32_digest, xxh32_intdigest
 
-from sharedlogkv_replica.core.control_records import BatchHeader
+from sharedlogkv_replica.core.control_records import BatchHeader, RecordedRequest
 from sharedlogkv_replica.core.digests import RequestSum
 from sharedlogkv_replica.core.records import Offset, Revision
 from sharedlogkv_replica.core.writes.transactions import RequestId, RequestMismatch, TransactionResult, WriteResult
@@ -49,6 +54,13 @@ CONTENT_AT: Final = 4
 _CONTENT: Final = struct.Struct(">12s4sQ")
 """Hash of the id, hash of the fingerprint, and 2 * revision + `succeeded`."""
 _ID_HASH_BYTES: Final = 12
+_FINGERPRINT_HASH_BYTES: Final = 4
+_INDEX_BYTES: Final = 3  # of a bucket
+
+_HASHED: Final = "hash "
+_HASHED_FORM: Final = re.compile(_HASHED + "[0-9a-f]+")
+COPIED_REQUEST_BYTES: Final = 80
+"""Upper bound of the bytes that a result of `decode_request` adds to a batch header."""
 
 _SUM_MASK: Final = (1 << 60) - 1  # compiled code is faster with such numbers
 _SWEEP_BUCKETS: Final = 2048  # about a millisecond
@@ -192,6 +204,20 @@ class IdempotencyWindow:
             self._next_swept = (first + _SWEEP_BUCKETS) % BUCKETS
             self._unswept -= _SWEEP_BUCKETS
 
+    # --- moves ---
+
+    def scan(self, start: bytes) -> Iterator[tuple[bytes, bytes]]:
+        """Yield the position and the content of each request from the position `start` on. Of an id, the newest one."""
+        for index in range(int.from_bytes(start[:_INDEX_BYTES], "big"), BUCKETS):
+            if bucket := drop_forgotten(self._buckets[index], self._last_forgotten):
+                contents = [bucket[at + CONTENT_AT : at + PACKED_BYTES] for at in range(0, len(bucket), PACKED_BYTES)]
+                newest = {index.to_bytes(_INDEX_BYTES, "big") + each[:_ID_HASH_BYTES]: each for each in contents}
+                yield from sorted([item for item in newest.items() if item[0] >= start])
+
+    def has_content(self, content: bytes) -> bool:
+        """Return whether a request from another window's `scan` is remembered."""
+        return content in drop_forgotten(self._buckets[bucket_of(content, self._seed)], self._last_forgotten)
+
     # --- snapshots ---
 
     def summarize(self, log_ms: int) -> RequestSum:
@@ -260,12 +286,26 @@ def drop_forgotten(bucket: bytes, last_forgotten: int) -> bytes:
     return bucket[at:] if at else bucket
 
 
+def decode_request(content: bytes) -> RecordedRequest | None:
+    """Return a request from `IdempotencyWindow.scan` for a batch header; None if `content` is no request."""
+    if len(content) != PACKED_BYTES - CONTENT_AT:
+        return None
+    id_hash, fingerprint, result = _CONTENT.unpack(content)
+    return RecordedRequest(Revision(result // 2), _HASHED + id_hash.hex(), _HASHED + fingerprint.hex(), bool(result % 2))
+
+
+def _parse_hash(text: str, size_bytes: int) -> bytes:
+    """Return the hash that `decode_request` has written as `text`; empty for any other text."""
+    is_hashed = len(text) == len(_HASHED) + 2 * size_bytes and _HASHED_FORM.fullmatch(text) is not None
+    return bytes.fromhex(text[len(_HASHED) :]) if is_hashed else b""
+
+
 def _hash_id(request_id: str) -> bytes:
-    return xxh3_128_digest(request_id.encode())[:_ID_HASH_BYTES]
+    return _parse_hash(request_id, _ID_HASH_BYTES) or xxh3_128_digest(request_id.encode())[:_ID_HASH_BYTES]
 
 
 def _hash_fingerprint(fingerprint: str) -> bytes:
-    return xxh32_digest(fingerprint.encode())
+    return _parse_hash(fingerprint, _FINGERPRINT_HASH_BYTES) or xxh32_digest(fingerprint.encode())
 
 
 def _choose_bucket(id_hash: bytes, seed: int) -> int:

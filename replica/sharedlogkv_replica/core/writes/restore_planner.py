@@ -23,6 +23,9 @@ role of the same name. A user of the store gets no restored role. `record_writer
 
 Keys keep their users, times and versions. The versions are below the store's revision. So the history begins after the
 restore, and etcd's API reports all earlier revisions as compacted.
+
+**A move** copies a store exactly, also its users and `AuthEnable`, because its steps come through the admin port.
+`OpenCopy` compares the hash of the whole content. So no order of steps, of any number of runs, opens a wrong copy.
 """
 
 import itertools
@@ -31,22 +34,30 @@ from typing import Final, assert_never, final
 
 import msgspec
 
-from sharedlogkv_replica.core.access.accounts import Accounts, encode_auth_state, encode_role, encode_user
-from sharedlogkv_replica.core.control_records import Restore, RestorePhase, encode_control_record
-from sharedlogkv_replica.core.lease.lease_records import FROM_BACKUP, Lease
+from sharedlogkv_replica.core.access.accounts import ACCOUNTS_PREFIX, FIRST_AUTH_REVISION, Accounts, encode_auth_state, encode_role, encode_user
+from sharedlogkv_replica.core.content import hash_content
+from sharedlogkv_replica.core.control_records import RecordedRequest, Restore, RestorePhase, encode_control_record
+from sharedlogkv_replica.core.keys import is_user_key
+from sharedlogkv_replica.core.lease.lease_records import FROM_BACKUP, LEASE_KEY_PREFIX, Lease, decode_lease, parse_lease_key
 from sharedlogkv_replica.core.lease.leases import MIN_TTL_SECONDS
-from sharedlogkv_replica.core.records import NO_LEASE, Revision
-from sharedlogkv_replica.core.revisions import FOREIGN_REV, join_rev, lease_of, revision_of
+from sharedlogkv_replica.core.packed_origins import PackedOrigin, is_packed_origin, time_of, user_of
+from sharedlogkv_replica.core.records import NO_LEASE, Entry, Revision
+from sharedlogkv_replica.core.revisions import FOREIGN_REV, is_rev, join_rev, lease_of, revision_of
 from sharedlogkv_replica.core.storage.store import Store
 from sharedlogkv_replica.core.writes.account_changes import AccountChange, LoadAccounts
 from sharedlogkv_replica.core.writes.account_planner import plan_account_change
 from sharedlogkv_replica.core.writes.draft import Draft
+from sharedlogkv_replica.core.writes.idempotency import decode_request
 from sharedlogkv_replica.core.writes.record_writer import RecordWriter
 from sharedlogkv_replica.core.writes.restores import (
     MAX_LOAD_PARTS,
+    BeginCopy,
     BeginRestore,
     FinishRestore,
     LoadBackup,
+    LoadCopy,
+    OpenCopy,
+    Part,
     RestoreStep,
 )
 from sharedlogkv_replica.errors import InvalidTransaction, RestoreRefused
@@ -59,7 +70,7 @@ _ENDED_LEASE: Final = Lease(MIN_TTL_SECONDS, "", ends_when_empty=True)
 
 _NO_ORIGINS: Final = itertools.repeat(("", 0))
 
-_RECORD_BYTES: Final = 640  # upper bound of a `Restore` record, and of the end of a lease
+_RECORD_BYTES: Final = 1536  # upper bound of a `Restore` record, and of the end of a lease
 
 
 @final
@@ -69,6 +80,7 @@ class RestorePlanner:
     Attributes:
         restore: the state of the restore after the step.
         revision: revision of the store after the step.
+        requests: the completed requests that the step has copied, for the batch header.
     """
 
     def __init__(
@@ -76,6 +88,7 @@ class RestorePlanner:
     ) -> None:
         self.restore = restore
         self.revision = writer.revision
+        self.requests: list[RecordedRequest] = []
         self._store = store
         self._accounts = accounts
         self._draft = draft
@@ -91,9 +104,13 @@ class RestorePlanner:
         """
         if isinstance(step, BeginRestore):
             return self._begin(step)
-        if self.restore is not None and self.restore.run == step.run and self.restore.is_finished:
+        if isinstance(step, LoadCopy):
+            self._load_copy(step)
+        elif isinstance(step, OpenCopy):
+            self._open_copy(step)
+        elif self.restore is not None and self.restore.run == step.run and self.restore.is_finished:
             return True
-        if isinstance(step, LoadBackup):
+        elif isinstance(step, LoadBackup):
             self._load(step)
         elif isinstance(step, FinishRestore):
             self._finish(step)
@@ -117,13 +134,20 @@ class RestorePlanner:
                     "or bring keys of the backup into this one with `slkv import`"
                 )
         auth_revision = 0 if restore is None or restore.is_finished else restore.auth_revision
-        has_loaded_accounts = auth_revision > 0 and self._delete_loaded_accounts(auth_revision)
+        if isinstance(step, BeginCopy):
+            has_loaded_accounts = self._delete_loaded_accounts(-1)  # earlier releases add a role at 0
+        else:
+            has_loaded_accounts = auth_revision > 0 and self._delete_loaded_accounts(auth_revision)
         is_empty = not has_loaded_accounts and self._delete_leftovers()
         self.revision = Revision(max(self.revision + 1, step.first_revision))
         phase = RestorePhase.LOADING if is_empty else RestorePhase.CLEARING
         origin = step.backup_store, step.backup_id
         begun = Restore(phase, step.run, step.backup_revision, step.checksum, self.revision, *origin)
-        self._record(replace(begun, auth_revision=auth_revision) if has_loaded_accounts else begun)
+        if isinstance(step, BeginCopy):
+            begun = replace(begun, source=step.source, auth_revision=FIRST_AUTH_REVISION)
+        elif has_loaded_accounts:
+            begun = replace(begun, auth_revision=auth_revision)
+        self._record(begun)
         return is_empty
 
     def _delete_loaded_accounts(self, auth_revision: int) -> bool:
@@ -135,7 +159,8 @@ class RestorePlanner:
             return False
         deletions = [encode_user(name, None) for name in users[:MAX_LOAD_PARTS]]
         deletions += [encode_role(name, None) for name in roles[: MAX_LOAD_PARTS - len(deletions)]]
-        state = encode_auth_state(msgspec.structs.replace(accounts.state, revision=accounts.revision + 1))
+        stays_closed = accounts.is_enabled and (self.restore is None or self.restore.source is None)
+        state = encode_auth_state(msgspec.structs.replace(accounts.state, enabled=stays_closed, revision=accounts.revision + 1))
         reserved_bytes = _RECORD_BYTES + self._draft.bound_bytes(state.key, state.value)
         for entry in deletions:
             if self._writer.free_bytes < self._draft.bound_bytes(entry.key, None) + reserved_bytes:
@@ -205,6 +230,49 @@ class RestorePlanner:
             raise RestoreRefused("this restore has not begun, has finished, or was replaced by another one")
         return restore
 
+    def _load_copy(self, step: LoadCopy) -> None:
+        restore = self.restore
+        if restore is None or restore.run != step.run or restore.phase is not RestorePhase.LOADING:
+            raise RestoreRefused("this copy has not begun, is open already, or was replaced by another one")
+        last_key = self._store.last_key()
+        for part in step.parts:
+            key, value, origin = part.key, part.value, PackedOrigin(part.origin)
+            if is_user_key(key) and value is not None and is_rev(part.rev) and is_packed_origin(origin):
+                _require_copied(revision_of(part.rev), restore)
+                if is_new := key > last_key:
+                    last_key = key
+                self._writer.restore(key, value, part.rev, user=user_of(origin), time_ms=time_of(origin), is_new=is_new)
+            else:
+                self._load_own_part(part, restore)
+
+    def _load_own_part(self, part: Part, restore: Restore) -> None:
+        if part.key.startswith(LEASE_KEY_PREFIX) and not is_user_key(part.key):
+            self._draft.write_lease(parse_lease_key(part.key), decode_lease(part.value or b""))
+        elif part.key.startswith(ACCOUNTS_PREFIX) and not is_user_key(part.key):
+            self._draft.append(Entry(part.key, part.value))
+        elif not part.key and (request := decode_request(part.value or b"")) is not None:
+            _require_copied(request.revision, restore)
+            self.requests.append(request)
+        else:
+            raise InvalidTransaction(f"the part with the key {part.key[:80]!r} does not belong in a copy")
+
+    def _open_copy(self, step: OpenCopy) -> None:
+        restore = self.restore
+        if restore is not None and restore.is_opened_with(step.content):
+            return
+        if restore is None or restore.source is None or restore.phase is not RestorePhase.LOADING:
+            raise RestoreRefused("the store has no copy of a move that could be opened; send its pages first")
+        content = hash_content(self._store, self._accounts, restore.source.content_revision)
+        if content != step.content:
+            raise RestoreRefused(f"the copy has the content {content}, not {step.content[:128]}; copy the store again")
+        self._draft.write_compaction(self.revision)
+        self._record(replace(restore, phase=RestorePhase.FINISHED, checksum=content))
+
     def _record(self, restore: Restore) -> None:
         self.restore = restore
         self._draft.append(encode_control_record(restore))
+
+
+def _require_copied(revision: int, restore: Restore) -> None:
+    if revision > restore.backup_revision:
+        raise RestoreRefused(f"the source has gone on to revision {revision} since the first page; copy it again")

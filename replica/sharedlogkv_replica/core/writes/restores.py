@@ -2,12 +2,15 @@
 
 Each step may be repeated, so it needs no request id. `run` is a random id of the command that sends the steps. The
 `revision` of the later steps is the store's revision after `BeginRestore`. Each deletion of loaded keys raises it.
+
+A move to another topic is a restore with steps of its own: `BeginCopy`, `LoadCopy` and `OpenCopy`.
 """
 
 from typing import Final, TypeAlias
 
 import msgspec
 
+from sharedlogkv_replica.core.move_source import MoveSource
 from sharedlogkv_replica.core.records import LeaseId
 from sharedlogkv_replica.core.writes.account_changes import EnableAuth, LoadAccounts, change_bound_bytes
 from sharedlogkv_replica.core.writes.branch_rules import PART_BYTES
@@ -15,6 +18,9 @@ from sharedlogkv_replica.core.writes.branches import Item
 
 MAX_LOAD_PARTS: Final = 1000
 """Limit of the keys, leases, users and roles of one `LoadBackup`."""
+
+COPIED_PART_BYTES: Final = 64
+"""Upper bound of the bytes that a `Part` adds to a message or a batch, beyond `size_bytes` and a plain record."""
 
 _ORIGIN_BYTES: Final = 16  # upper bound of an encoded origin without the name
 
@@ -73,7 +79,41 @@ class FinishRestore(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=
     enable: EnableAuth | None = None
 
 
-RestoreStep: TypeAlias = BeginRestore | LoadBackup | FinishRestore
+class BeginCopy(BeginRestore, frozen=True, array_like=True, gc=False, kw_only=True, tag=32):
+    """Begin the copy of a move. It also removes all users and roles."""
+
+    source: MoveSource
+
+
+class Part(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A record or a request of a copy (`core/move_pages.py`). Only a user's key has a `rev` and a packed `origin`."""
+
+    key: bytes
+    value: bytes | None
+    rev: bytes = b""
+    origin: bytes = b""
+
+    @property
+    def size_bytes(self) -> int:
+        """Size of all fields."""
+        return len(self.key) + len(self.value or b"") + len(self.rev) + len(self.origin)
+
+
+class LoadCopy(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=33):
+    """Write parts of a copy exactly as its source has them."""
+
+    run: str
+    parts: list[Part]
+
+
+class OpenCopy(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=34):
+    """Open the store to its clients, if its copy has this content (`core/content.py`)."""
+
+    content: str
+
+
+CopyStep: TypeAlias = BeginCopy | LoadCopy | OpenCopy
+RestoreStep: TypeAlias = BeginRestore | LoadBackup | FinishRestore | CopyStep
 
 
 def changes_accounts(step: object) -> bool:
@@ -96,7 +136,9 @@ def count_data_bytes(load: LoadBackup) -> int:
     return size_bytes + sum(len(key) + len(value) for key, _, value in load.items)
 
 
-def load_bound_bytes(load: LoadBackup) -> int:
+def load_bound_bytes(load: LoadBackup | LoadCopy) -> int:
     """Return an upper bound of the size of `load` in a message to the leader."""
+    if isinstance(load, LoadCopy):
+        return PART_BYTES + sum(COPIED_PART_BYTES + part.size_bytes for part in load.parts)
     origins_bytes = sum(_ORIGIN_BYTES + len(user.encode()) for user, _ in load.origins)
     return PART_BYTES * (1 + len(load.leases) + len(load.items)) + count_data_bytes(load) + origins_bytes

@@ -6,7 +6,7 @@ too. `core/writes/batch_planner.py` carries them out.
 The classes are msgspec structs, so that a replica sends them to the leader without a conversion (`peers/messages.py`).
 An old leader ignores a new field, and ends the connection at a new tag. So a new meaning needs a new tag, and
 `core/leadership/leader_version.py` must know it. `core/writes/branches.py` has the tags 10 to 13,
-`core/writes/restores.py` 17 to 19, and `core/writes/account_changes.py` 20 to 31.
+`core/writes/restores.py` 17 to 19 and 32 to 34, and `core/writes/account_changes.py` 20 to 31.
 """
 
 from collections.abc import Sequence

@@ -14,7 +14,7 @@ from sharedlogkv_replica.core.tenants.shares import NO_TENANT
 from sharedlogkv_replica.core.writes.account_changes import AccountChange, change_bound_bytes
 from sharedlogkv_replica.core.writes.branch_rules import branch_bound_bytes
 from sharedlogkv_replica.core.writes.branches import Branch
-from sharedlogkv_replica.core.writes.restores import BeginRestore, LoadBackup, load_bound_bytes
+from sharedlogkv_replica.core.writes.restores import BeginRestore, LoadBackup, LoadCopy, load_bound_bytes
 from sharedlogkv_replica.core.writes.transactions import (
     Delete,
     Get,
@@ -55,7 +55,7 @@ def _operations_bound_bytes(operations: tuple[Operation, ...]) -> int:
             size_bytes += len(operation.key)
         elif isinstance(operation, Branch):
             size_bytes += branch_bound_bytes(operation)
-        elif isinstance(operation, LoadBackup):
+        elif isinstance(operation, (LoadBackup, LoadCopy)):
             size_bytes += load_bound_bytes(operation)
         elif isinstance(operation, BeginRestore):
             size_bytes += len(operation.checksum)

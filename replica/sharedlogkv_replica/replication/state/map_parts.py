@@ -6,6 +6,7 @@ from sharedlogkv_replica.core.announced_urls import AnnouncedUrls
 from sharedlogkv_replica.core.control_records import Restore
 from sharedlogkv_replica.core.health.lag import Freshness, LagMeter
 from sharedlogkv_replica.core.lease.checkpoint_epoch import CheckpointEpoch
+from sharedlogkv_replica.core.move_source import MoveSource
 from sharedlogkv_replica.core.records import LogRecord, Revision
 from sharedlogkv_replica.core.revisions import RevisionTracker
 from sharedlogkv_replica.core.snapshot.superseded_records import SupersededRecords
@@ -44,3 +45,13 @@ class MapParts:
         self.superseded_records = SupersededRecords()
         self.lag = LagMeter()
         self.freshness = Freshness()
+
+    def find_source(self, log_id: str) -> MoveSource | None:
+        """Return the store that has moved into the log with this id; None if there is none."""
+        source = None if self.restore is None else self.restore.source
+        return source if source is not None and source.target_log_id == log_id else None
+
+    def find_token_id(self, log_id: str) -> str:
+        """Return the id in the consistency tokens of the store in this log. A move keeps it."""
+        source = self.find_source(log_id)
+        return log_id if source is None else source.token_id
