@@ -12,7 +12,10 @@ from sharedlogkv_replica.service.state import StoreState
 
 @final
 class ResponseHeaders:
-    """Encodes headers. The ids derive from the id of the log, so they are known while the replica is ready."""
+    """Encodes headers. The ids derive from the id of the log, so they are known while the replica is ready.
+
+    They change with a move, because the terms begin anew. Within one cluster id, Patroni refuses a lower term for good.
+    """
 
     def __init__(self, state: StoreState) -> None:
         self._state = state

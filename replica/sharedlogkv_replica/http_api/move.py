@@ -29,7 +29,9 @@ def build_move_endpoints(moves: Moves) -> list[Endpoint]:
 
     def build(method: bytes, path: str, run: Callable[[Moves, Request, _Parameters], Answer], *names: str) -> Endpoint:
         def route(request: Request, query: bytes, _key: bytes) -> Callable[[], Answer]:
-            given = {name: value.decode(errors="replace") for name, value in parse_query(query, frozenset(names)).items()}
+            given = {
+                name: value.decode(errors="replace") for name, value in parse_query(query, frozenset(names)).items()
+            }
             return functools.partial(run, moves, request, given)
 
         return Endpoint((method,), path, ADMIN_OF_ALL, route)
@@ -75,7 +77,9 @@ def _leave(moves: Moves, _request: Request, given: _Parameters) -> Answer:
     if given.get("decided", "false") not in ("true", "false"):
         raise RequestRefused("bad-request", f"decided is {given['decided'][:40]!r}; it must be true or false")
     successor = Successor(_require(given, "topic"), _require(given, "topicId"), given.get("bootstrapServers", ""))
-    return _answer_after(moves.leave(successor, content=given.get("content"), is_decided=given.get("decided") == "true"))
+    return _answer_after(
+        moves.leave(successor, content=given.get("content"), is_decided=given.get("decided") == "true")
+    )
 
 
 def _open(moves: Moves, _request: Request, given: _Parameters) -> Answer:

@@ -83,7 +83,7 @@ class Moves:
             gaps.append((revision, first_revision))
         source = MoveSource(state.parts.find_token_id(replica.log_id), content_revision, tuple(gaps[-KEPT_GAPS:]))
         store_id = replica.identity.store_id
-        return BeginCopy(run, revision, first_revision, "", True, store_id, run, source=source)
+        return BeginCopy(run, revision, first_revision, backup_store=store_id, backup_id=run, source=source)
 
     async def leave(self, successor: Successor, *, content: str | None, is_decided: bool) -> None:
         """See `Replica.leave`."""
@@ -105,8 +105,8 @@ class Moves:
             raise RestoreRefused("the store awaits no restore, so it takes no copy; move into a new topic")
         await self._catch_up()
         if page.begin is not None:
-            begin = replace(page.begin, source=replace(page.begin.source, target_log_id=self._replica.log_id))
-            while not await self._send(begin):
+            source = replace(page.begin.source, target_log_id=self._replica.log_id)
+            while not await self._send(replace(page.begin, source=source, cancels=True)):
                 pass
         for parts in self._divide(page.parts):
             await self._send(LoadCopy(page.run, parts))

@@ -291,7 +291,9 @@ def decode_request(content: bytes) -> RecordedRequest | None:
     if len(content) != PACKED_BYTES - CONTENT_AT:
         return None
     id_hash, fingerprint, result = _CONTENT.unpack(content)
-    return RecordedRequest(Revision(result // 2), _HASHED + id_hash.hex(), _HASHED + fingerprint.hex(), bool(result % 2))
+    return RecordedRequest(
+        Revision(result // 2), _HASHED + id_hash.hex(), _HASHED + fingerprint.hex(), bool(result % 2)
+    )
 
 
 def _parse_hash(text: str, size_bytes: int) -> bytes:

@@ -34,11 +34,24 @@ from typing import Final, assert_never, final
 
 import msgspec
 
-from sharedlogkv_replica.core.access.accounts import ACCOUNTS_PREFIX, FIRST_AUTH_REVISION, Accounts, encode_auth_state, encode_role, encode_user
+from sharedlogkv_replica.core.access.accounts import (
+    ACCOUNTS_PREFIX,
+    FIRST_AUTH_REVISION,
+    Accounts,
+    encode_auth_state,
+    encode_role,
+    encode_user,
+)
 from sharedlogkv_replica.core.content import hash_content
 from sharedlogkv_replica.core.control_records import RecordedRequest, Restore, RestorePhase, encode_control_record
-from sharedlogkv_replica.core.keys import is_user_key
-from sharedlogkv_replica.core.lease.lease_records import FROM_BACKUP, LEASE_KEY_PREFIX, Lease, decode_lease, parse_lease_key
+from sharedlogkv_replica.core.keys import is_own_record, is_user_key
+from sharedlogkv_replica.core.lease.lease_records import (
+    FROM_BACKUP,
+    LEASE_KEY_PREFIX,
+    Lease,
+    decode_lease,
+    parse_lease_key,
+)
 from sharedlogkv_replica.core.lease.leases import MIN_TTL_SECONDS
 from sharedlogkv_replica.core.packed_origins import PackedOrigin, is_packed_origin, time_of, user_of
 from sharedlogkv_replica.core.records import NO_LEASE, Entry, Revision
@@ -160,7 +173,9 @@ class RestorePlanner:
         deletions = [encode_user(name, None) for name in users[:MAX_LOAD_PARTS]]
         deletions += [encode_role(name, None) for name in roles[: MAX_LOAD_PARTS - len(deletions)]]
         stays_closed = accounts.is_enabled and (self.restore is None or self.restore.source is None)
-        state = encode_auth_state(msgspec.structs.replace(accounts.state, enabled=stays_closed, revision=accounts.revision + 1))
+        state = encode_auth_state(
+            msgspec.structs.replace(accounts.state, enabled=stays_closed, revision=accounts.revision + 1)
+        )
         reserved_bytes = _RECORD_BYTES + self._draft.bound_bytes(state.key, state.value)
         for entry in deletions:
             if self._writer.free_bytes < self._draft.bound_bytes(entry.key, None) + reserved_bytes:
@@ -246,9 +261,10 @@ class RestorePlanner:
                 self._load_own_part(part, restore)
 
     def _load_own_part(self, part: Part, restore: Restore) -> None:
-        if part.key.startswith(LEASE_KEY_PREFIX) and not is_user_key(part.key):
+        is_own = not is_user_key(part.key) and is_own_record(part.key, part.value)
+        if is_own and part.key.startswith(LEASE_KEY_PREFIX):
             self._draft.write_lease(parse_lease_key(part.key), decode_lease(part.value or b""))
-        elif part.key.startswith(ACCOUNTS_PREFIX) and not is_user_key(part.key):
+        elif is_own and part.key.startswith(ACCOUNTS_PREFIX):
             self._draft.append(Entry(part.key, part.value))
         elif not part.key and (request := decode_request(part.value or b"")) is not None:
             _require_copied(request.revision, restore)

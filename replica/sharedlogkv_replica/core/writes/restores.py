@@ -6,7 +6,7 @@ Each step may be repeated, so it needs no request id. `run` is a random id of th
 A move to another topic is a restore with steps of its own: `BeginCopy`, `LoadCopy` and `OpenCopy`.
 """
 
-from typing import Final, TypeAlias
+from typing import Annotated, Final, TypeAlias
 
 import msgspec
 
@@ -22,6 +22,7 @@ MAX_LOAD_PARTS: Final = 1000
 COPIED_PART_BYTES: Final = 64
 """Upper bound of the bytes that a `Part` adds to a message or a batch, beyond `size_bytes` and a plain record."""
 
+_Revision: TypeAlias = Annotated[int, msgspec.Meta(ge=0, lt=1 << 58)]  # with room below `REVISION_LIMIT`
 _ORIGIN_BYTES: Final = 16  # upper bound of an encoded origin without the name
 
 
@@ -39,8 +40,8 @@ class BeginRestore(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=1
     """
 
     run: str
-    backup_revision: int
-    first_revision: int
+    backup_revision: _Revision
+    first_revision: _Revision
     checksum: str = ""
     cancels: bool = False
     backup_store: str = ""
