@@ -82,6 +82,11 @@ EXPECTED = {
         ("admin", "POST", "/loss/accept", {"admin"}, 202),
         ("admin", "POST", "/writes/stop", {"admin"}, 400),  # `check` adds a parameter, so that writes go on
         ("admin", "POST", "/writes/resume", {"admin"}, 400),
+        ("admin", "GET", "/move/content", {"admin"}, 200),
+        ("admin", "GET", "/move/page", {"admin"}, 409),  # the writes are not stopped
+        ("admin", "POST", "/move/page", {"admin"}, 400),  # it needs a page
+        ("admin", "POST", "/move/leave", {"admin"}, 400),  # it needs a topic
+        ("admin", "POST", "/move/open", {"admin"}, 400),  # it needs a content
     )
     for method in methods.split()
 }

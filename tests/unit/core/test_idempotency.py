@@ -8,7 +8,7 @@ import pytest
 
 from sharedlogkv_replica.core.control_records import BatchHeader, RecordedRequest, Term
 from sharedlogkv_replica.core.records import Revision
-from sharedlogkv_replica.core.writes.idempotency import MAX_REQUESTS, PACKED_BYTES, IdempotencyWindow
+from sharedlogkv_replica.core.writes.idempotency import MAX_REQUESTS, PACKED_BYTES, IdempotencyWindow, decode_request
 from sharedlogkv_replica.core.writes.transactions import RequestId, RequestMismatch
 from tests.support.replica.transactions import repeated
 
@@ -151,3 +151,38 @@ def test_the_memory_of_forgotten_requests_is_freed_without_further_requests() ->
     for _ in range(64):
         window.forget_expired(11 * MINUTE_MS, now=660)
     assert not any(window._buckets)
+
+
+def copy_window(window: IdempotencyWindow, start: bytes = b"") -> IdempotencyWindow:
+    copy = IdempotencyWindow(seed=7)
+    requests = tuple(decode_request(content) for _, content in window.scan(start))
+    copy.add(BatchHeader(Term(1), 1, 0, Revision(1), requests), timestamp_ms=0, now=0)
+    return copy
+
+
+def test_a_copy_has_the_newest_request_of_each_id_and_no_forgotten_one() -> None:
+    window = window_of(10)
+    add(window, "forgotten", 1, log_minutes=0, now=0)
+    add(window, "a", 2, log_minutes=5, now=300)
+    add(window, "a", 3, log_minutes=5, now=300)
+    window.forget_expired(int(10.1 * MINUTE_MS), now=606)
+    copy = copy_window(copy_window(window))
+    assert (len(copy), copy.find(RequestId("a", "print"))) == (1, window.find(RequestId("a", "print")))
+    assert copy.find(RequestId("a", "other")) == RequestMismatch()
+
+
+def test_a_scan_goes_on_at_each_position() -> None:
+    window = window_of(10)
+    for number in range(2000):  # some share a bucket
+        add(window, f"id-{number}", number, log_minutes=0, now=0)
+    found = list(window.scan(b""))
+    shared = [at for at in range(1, len(found)) if found[at][0][:3] == found[at - 1][0][:3]]
+    assert (len(found), bool(shared)) == (2000, True)
+    for at in (1, *shared[:3]):
+        assert list(window.scan(found[at][0])) == found[at:]
+
+
+def test_an_id_that_only_resembles_a_hash_is_hashed() -> None:
+    window = window_of(10)
+    add(window, "hash " + "z" * 24, 1, log_minutes=0, now=0)
+    assert knows(window, "hash " + "z" * 24)

@@ -37,7 +37,7 @@ class Member:
         )
         self._network, self._address = group.network, f"{name}:8081"
         self._app.peer_endpoint.connector.connect = group.network.connect
-        replica = self._app.replica
+        self.replica = replica = self._app.replica
         self.window, self.follower, self.committer = replica.window, replica.follower, replica.committer
         self.election_driver = replica.leader_mode.election_driver
         self.views: list[LeaderView] = []
