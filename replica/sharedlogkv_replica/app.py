@@ -164,6 +164,7 @@ class App:
             shed_at_lag_seconds=config.shed_at_lag_seconds,
             idempotency_seconds=config.idempotency_seconds,
             awaits_restore=config.await_restore,
+            is_moving_in=config.moving_in,
             records_users=config.record_users,
             plan=plan,
         )
@@ -203,6 +204,7 @@ class App:
         self.data = HttpServer(ServerState(data, data_limits, data_clock, counters, transfers=transfers))
         self.etcd = None if config.etcd_port is None else self._build_etcd_port(config, service)
         self._client_ports: list[HttpServer | EtcdPort] = [self.data] if self.etcd is None else [self.data, self.etcd]
+        self.replica.state.left_listeners += [port.set_left for port in self._client_ports]
         metrics = Metrics(
             self.replica,
             counters,

@@ -2,11 +2,13 @@
 
 import asyncio
 
-from sharedlogkv.cli.errors import ExitStatus
 from tests.support.replica.contents import fill, read_contents, with_store
 from tests.support.replica.moves import SOURCE, TARGET, copy_store, load_pages, read_pages, stop_writes
-from tests.support.replica import etcd
-from tests.support.replica.accounts import enable_auth
+
+
+async def read_token_id(store):
+    await store.get("a")
+    return store.token.partition(":")[0]
 
 
 def test_a_moved_store_goes_on_in_the_same_folder_and_its_restored_copy_has_other_tokens(start_store, slkv, tmp_path):
@@ -20,8 +22,7 @@ def test_a_moved_store_goes_on_in_the_same_folder_and_its_restored_copy_has_othe
     assert [each["restoredFrom"]["store"] for each in listed if each["keys"] == 2] == [first["store"]]
     assert slkv(restored.url, "restore", tmp_path).status == 0
     assert read_contents(restored.url) == read_contents(old.url)
-    token = with_store(restored.url, lambda store: store.put("a", "v")).token
-    assert token.startswith(f"{restored.service.log_id}:")
+    assert with_store(restored.url, read_token_id) == restored.service.log_id
 
 
 def test_a_restore_replaces_an_abandoned_copy(start_store, slkv, tmp_path):
@@ -37,4 +38,4 @@ def test_a_restore_replaces_an_abandoned_copy(start_store, slkv, tmp_path):
     asyncio.run(abandon_copy())
     assert slkv(new.url, "restore", tmp_path).status == 0
     assert read_contents(new.url) == read_contents(other.url)
-    assert with_store(new.url, lambda store: store.put("a", "v")).token.startswith(f"{new.service.log_id}:")
+    assert with_store(new.url, read_token_id) == new.service.log_id

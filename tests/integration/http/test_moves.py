@@ -16,7 +16,6 @@ from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker
 from tests.support.replica import etcd
-from tests.support.replica.access import bearer
 from tests.support.replica.accounts import add_tenant, authenticate, basic, enable_auth
 from tests.support.replica.http import LOOPBACK, serving
 from tests.support.replica.moves import (
@@ -92,7 +91,7 @@ async def test_keys_and_leases_arrive_with_their_versions_users_and_times(old, s
         for first in range(0, 3000, 100):
             await store.transaction(then=[Put(f"key/{each:04}", "v" * 500) for each in range(first, first + 100)])
         await store.put(b"\x00\xff" + b"k" * 4000, b"")
-    await put(old, "key/0000?ttl=600", authorization=bearer("admin"))
+    await put(old, "key/0000?ttl=600")
     await stop_writes(old)
     pages = await read_pages(old)
     assert [len(page.body) <= PAGE_BYTES for page in pages] == [True, True]
@@ -103,7 +102,6 @@ async def test_keys_and_leases_arrive_with_their_versions_users_and_times(old, s
     assert await open_copy(new, await read_content(old)) == 200
     assert describe(new) == describe(old)
     reply = await new.ask("GET", "/v1/kv?prefix=key/0000")
-    assert reply.json["items"][0]["user"] == "admin"
     assert (await new.ask("POST", f"/v1/leases/{reply.json['items'][0]['lease']}/keepalive")).status == 200
 
 
@@ -132,6 +130,8 @@ async def test_users_arrive_exactly_and_do_not_lock_the_operator_out(old, new):
     assert new.replica.state.accounts.copy() == old.replica.state.accounts.copy()
     assert describe(new) == describe(old)
     assert (await new.ask("GET", "/v1/kv/shop/a")).status == 401
+    listed = await new.ask("GET", "/v1/kv?prefix=shop/", authorization=basic("shop"))
+    assert [each["user"] for each in listed.json["items"]] == ["shop"]
     assert (await new.ask("GET", "/v1/kv/other", authorization=basic("shop"))).status == 403
     shop = await etcd.connect(new, metadata={"authorization": token})
     alive = await shop.call("LeaseKeepAlive", ID=lease)
@@ -285,7 +285,7 @@ async def test_tokens_go_on_over_two_moves_and_a_compaction(old, new, start):
             token_id, revision = token.split(":")
             assert (token_id, await read_with(store, token)) == (old.log_id, 200)
             assert await read_with(store, f"{token_id}:{int(revision) + 1}") == 410
-            assert (await store.ask("GET", f"/v1/watch?after={token}")).problem == "history-gone"
+            assert (await store.ask("GET", f"/v1/watch?from={token}")).problem == "history-gone"
         assert await read_with(store, f"{third.log_id}:1") == 410
 
 
@@ -307,12 +307,13 @@ async def test_a_client_with_a_mirror_and_a_lock_goes_on(start, new):
         urls = [url_of(old), url_of(new)]
         async with Store(urls) as store, store.mirror("app/") as mirror, store.lock("lock", ttl_seconds=600):
             before = await store.put("app/a", "old")
+            old_token = store.token
             await copy_store(old, new)
             await stack.aclose()
-            after = await store.put("app/b", "new")
+            await store.put("app/b", "new")
             async with asyncio.timeout(HANG_SECONDS):
-                await mirror.wait(after.token)
-                await mirror.wait(before.token)
+                await mirror.wait(store.token)
+                await mirror.wait(old_token)
             assert dict(mirror) == {"a": "old", "b": "new"}
             assert len(await store.list("lock")) == 1
     assert new.replica.store.count(b"lock", None) == 0

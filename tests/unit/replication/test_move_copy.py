@@ -2,11 +2,11 @@
 
 import asyncio
 
+from sharedlogkv_replica.core.access.accounts import AuthState, Role, User, encode_auth_state, encode_role, encode_user
+from sharedlogkv_replica.core.control_records import BatchHeader, encode_control_record
 from sharedlogkv_replica.core.lease.lease_records import Lease, encode_lease
 from sharedlogkv_replica.core.records import Entry, LeaseId
 from sharedlogkv_replica.core.writes.transactions import Put, RequestId, Transaction
-from sharedlogkv_replica.core.access.accounts import AuthState, Role, User, encode_auth_state, encode_role, encode_user
-from sharedlogkv_replica.core.control_records import BatchHeader, encode_control_record
 from sharedlogkv_replica.replication.state.content import describe_content
 from sharedlogkv_replica.service.moves import Moves
 from tests.support import virtual_time
