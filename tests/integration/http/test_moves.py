@@ -314,7 +314,7 @@ async def test_a_client_with_a_mirror_and_a_lock_goes_on(start, new):
             async with asyncio.timeout(HANG_SECONDS):
                 await mirror.wait(store.token)
                 await mirror.wait(old_token)
-            assert dict(mirror) == {"a": "old", "b": "new"}
+            assert dict(mirror) == {"a": b"old", "b": b"new"}
             assert len(await store.list("lock")) == 1
     assert new.replica.store.count(b"lock", None) == 0
     async with Store(url_of(new)) as store:
