@@ -1021,7 +1021,7 @@ spec:
               encryption:
                 description: Encrypts the topic. A topic is encrypted from its first
                   record or never, so adding or removing the field takes effect when
-                  kubectl slkv rescue moves the store to a new topic.
+                  topic.moveFrom moves the store to a new topic.
                 properties:
                   key:
                     description: Entry of the Secret that encrypts new records. A
@@ -3302,9 +3302,10 @@ spec:
                     default: false
                     description: Allows steps that can lose data. These are reclaimPolicy
                       Delete, the annotation sharedlog.dev/accept-topic-loss, the
-                      take-over of a replaced topic, and a change of cleanup.policy
-                      on an adopted topic. Compaction deletes records without a key
-                      and all but the newest record of each key.
+                      take-over of a replaced topic, a rescue from replicas that may
+                      lack data, and a change of cleanup.policy on an adopted topic.
+                      Compaction deletes records without a key and all but the newest
+                      record of each key.
                     type: boolean
                   config:
                     additionalProperties:
@@ -3386,10 +3387,17 @@ spec:
                     maximum: 32
                     minimum: 1
                     type: integer
+                  moveFrom:
+                    description: Id of the topic to leave, from status.topic.id. The
+                      store then moves to the topic, the Kafka and the encryption
+                      of this spec, or rescues its data after a loss. Another id has
+                      no effect, so the field may stay.
+                    maxLength: 64
+                    type: string
                   name:
                     description: Name of the topic. Defaults to "<namespace>.<name>"
-                      of this resource. Only a rescue changes it. Must begin with
-                      "<namespace>.", unless the operator's settings allow other prefixes.
+                      of this resource. A change needs moveFrom. Must begin with "<namespace>.",
+                      unless the operator's settings allow other prefixes.
                     maxLength: 249
                     minLength: 1
                     pattern: ^[a-zA-Z0-9._-]+$
@@ -3397,6 +3405,14 @@ spec:
                     x-kubernetes-validations:
                     - message: topic.name may not be "." or ".."
                       rule: self != '.' && self != '..'
+                  onLoss:
+                    description: Policy for a topic that Kafka has lost. With "Rescue",
+                      the operator copies the replicas' data into a new topic of the
+                      same name, if no write can be missing. The default is "Wait".
+                    enum:
+                    - Wait
+                    - Rescue
+                    type: string
                   reclaimPolicy:
                     default: Retain
                     description: Policy for the topic and its data when this resource
@@ -3710,6 +3726,77 @@ spec:
                     description: The memory request.
                     type: string
                 type: object
+              move:
+                description: The latest move to another topic.
+                properties:
+                  bootstrapServers:
+                    description: Kafka of the new topic.
+                    type: string
+                  content:
+                    description: Digest of the verified copy.
+                    type: string
+                  copiedKeys:
+                    description: Number of copied keys.
+                    format: int64
+                    type: integer
+                  failedGeneration:
+                    description: Generation of the spec at that time. A new one is
+                      tried at once.
+                    format: int64
+                    type: integer
+                  failureTime:
+                    description: Time of the last failed copy.
+                    format: date-time
+                    type: string
+                  failures:
+                    description: Number of failed copies. Each lengthens the pause
+                      before the next one.
+                    format: int32
+                    type: integer
+                  fromTopicId:
+                    description: Id of the old topic.
+                    type: string
+                  keys:
+                    description: Number of keys to copy.
+                    format: int64
+                    type: integer
+                  problem:
+                    description: The reason why the move does not go on.
+                    type: string
+                  step:
+                    description: The writes are stopped from "Copying" until "Replacing".
+                      From "Switched" on, nothing cancels the move.
+                    enum:
+                    - Preparing
+                    - Copying
+                    - Switching
+                    - Switched
+                    - Replacing
+                    - Done
+                    - Cancelled
+                    type: string
+                  topic:
+                    description: Name of the new topic.
+                    type: string
+                  topicCreated:
+                    description: True if the operator has created it.
+                    type: boolean
+                  topicId:
+                    description: Id of the new topic, once it exists.
+                    type: string
+                  unaskedTimes:
+                    description: The times at which onLoss has created a topic within
+                      the last day.
+                    items:
+                      format: date-time
+                      type: string
+                    type: array
+                required:
+                - step
+                - fromTopicId
+                - topic
+                - bootstrapServers
+                type: object
               observedGeneration:
                 description: Most recent generation observed by the operator, or -1
                   before the first reconciliation.
@@ -3759,7 +3846,7 @@ spec:
                 format: int32
                 type: integer
               rescue:
-                description: State of kubectl slkv rescue. Unset if no rescue runs.
+                description: State of a rescue in place. Unset if none runs.
                 properties:
                   problem:
                     description: The reason why the store can't move to the new topic.
@@ -3934,6 +4021,9 @@ spec:
                     description: True if Kafka has deleted the oldest records, until
                       a person accepts the loss.
                     type: boolean
+                  clusterId:
+                    description: Id of the Kafka cluster that has the topic.
+                    type: string
                   exemptFromPrefixes:
                     description: True if the store had this topic before namespaces
                       had topic prefixes, and keeps it.
@@ -3943,6 +4033,10 @@ spec:
                       after the last accepted loss.
                     format: int64
                     type: integer
+                  formerServers:
+                    description: The Kafka that the store has left last. A spec that
+                      names it again moves nothing.
+                    type: string
                   id:
                     description: Id that Kafka assigned to the topic. A recreated
                       topic has a new id.
@@ -3993,8 +4087,8 @@ spec:
                     format: int64
                     type: integer
                   rescued:
-                    description: True if a rescue fills or has filled the topic. spec.bootstrap
-                      then does not.
+                    description: True if a move or a rescue fills or has filled the
+                      topic. spec.bootstrap then does not.
                     type: boolean
                   skipsAfterRollout:
                     description: True after an accepted loss of the oldest records,
@@ -4028,10 +4122,11 @@ spec:
             self.spec.encryption.secretName != self.metadata.name + end) && (!has(self.spec.access.users)
             || self.spec.access.users.all(user, !has(user.secretName) || user.secretName
             != self.spec.encryption.secretName))'
-        - message: spec.topic.name is immutable; `kubectl slkv rescue` moves a store
-            to another topic
+        - message: spec.topic.name is immutable, unless spec.topic.moveFrom has the
+            id in status.topic.id
           rule: '(has(self.spec.topic.name) ? self.spec.topic.name : '''') == (has(oldSelf.spec.topic.name)
-            ? oldSelf.spec.topic.name : '''') || has(oldSelf.status) && (has(oldSelf.status.rescue)
+            ? oldSelf.spec.topic.name : '''') || has(self.spec.topic.moveFrom) ||
+            has(oldSelf.spec.topic.moveFrom) || has(oldSelf.status) && (has(oldSelf.status.rescue)
             && oldSelf.status.rescue.state == ''Holding'' || has(oldSelf.status.topic)
             && has(self.spec.topic.name) && self.spec.topic.name == oldSelf.status.topic.name)'
     served: true

@@ -142,7 +142,7 @@ class Reason(StrEnum):
     FORGED_RECORDS = Row("ForgedRecords", Kind.LOG, rank=140, table=Table.RISKS,
         advice="Remove other programs' Write ACLs.")
     NEW_TOPIC_NEEDED = Row("NewTopicNeeded", Kind.RISK, table=Table.RISKS,
-        advice="A [rescue](backup.md#rescue-a-store) applies `spec.encryption`.", command=RESCUE)
+        advice="A [move](moving.md#move-to-another-topic) applies `spec.encryption`.", command=RESCUE)
     SETTINGS_REVERTED = Row("SettingsReverted", Kind.RISK, Mark.USABLE, table=Table.RISKS,
         advice="**Kafka may delete data.** List [all settings](kafka.md#settings) in the tool that reverts them, such "
                "as Strimzi or Terraform.")
@@ -155,7 +155,7 @@ class Reason(StrEnum):
                "message. If it recurs on one node, check the node's memory.", command=LOGS)
     PARTITIONS_ADDED = Row("PartitionsAdded", Kind.RISK, Mark.USABLE, table=Table.RISKS,
         advice="Keep producers on partition 0. **Keep the resource**, because a new one can't adopt the topic. To get "
-               "one partition, [rescue the store](backup.md#rescue-a-store) with `--topic`.")
+               "one partition, [move the store](moving.md#move-to-another-topic).")
     RECORDS_LEFT_OUT = Row("RecordsLeftOut", Kind.LOG, rank=150, table=Table.RISKS,
         advice="Let the topic's producer use [valid keys](topic-format.md#reserved-keys), and partition 0.")
     DATA_LOSS_NOT_ALLOWED = Row("DataLossNotAllowed", Kind.STALL, table=Table.RISKS,
@@ -289,11 +289,22 @@ class Reason(StrEnum):
     RESTORING = Row("Restoring", Kind.CHANGE, table=Table.BACKUPS,
         advice="Wait for the Job `NAME-restore`. If `slkv restore` was interrupted, run it again.", command=_PODS,
         outage=Outage("all", "A restore is awaited, runs, or has failed."))
+    MOVING = Row("Moving", Kind.CHANGE, table=Table.BACKUPS,
+        advice="Wait for [the move](moving.md#move-to-another-topic). `status.move` has its step.")
+    MOVE_FAILED = Row("MoveFailed", Kind.STALL, table=Table.BACKUPS,
+        advice="Solve the problem in the message, or revert the commit. The operator keeps trying.", command=EDIT)
+    RESCUE_WITHHELD = Row("RescueWithheld", Kind.RISK, table=Table.BACKUPS,
+        advice="Check the cause in the message. Then [ask for the rescue](backup.md#rescue-a-store).", command=RESCUE)
+    MANIFEST_OUTDATED = Row("ManifestOutdated", Kind.RISK, table=Table.BACKUPS,
+        advice="Commit the fields in the message. **Until then, keep the old topic.**")
+    TOPIC_LEFT = Row("TopicLeft", Kind.STALL, Mark.NO_START, table=Table.BACKUPS,
+        advice="Name the successor in the spec. If it is gone, [take over](moving.md#take-over-a-topic) the old topic.",
+        command=EDIT, outage=Outage("all", "The store has moved to another topic."))
     RESCUING = Row("Rescuing", Kind.CHANGE, table=Table.BACKUPS,
-        advice="Wait for the rescue. If it was interrupted, run it again.", command=RESCUE)
+        advice="Wait for the rescue in place. If it was interrupted, run it again.", command=RESCUE)
     WRITES_STOPPED = Row("WritesStopped", Kind.STALL, rank=180, table=Table.BACKUPS,
-        advice="Finish the rescue, or add `--cancel` to resume the writes.", command=RESCUE,
-        outage=Outage("writes", "A rescue has stopped the writes."))
+        advice="Wait for the move. Otherwise finish the rescue, or add `--cancel`.", command=RESCUE,
+        outage=Outage("writes", "A move or a rescue has stopped the writes."))
     RESTORE_FAILED = Row("RestoreFailed", Kind.STALL, table=Table.BACKUPS,
         advice="Solve the problem in the message. To try again at once, run `kubectl delete job NAME-restore`. For a "
                "clone, check the source's `networkPolicy.clients`.", command=EDIT)

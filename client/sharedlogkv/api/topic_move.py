@@ -41,3 +41,7 @@ class MoveStatus(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True
     failure_time: datetime | None = None
     failed_generation: int | None = None
     unasked_times: Sequence[datetime] = []  # A tuple would never equal the stored status.
+
+    def is_leaving(self, bound_id: str) -> bool:
+        """Return True if this move is unfinished, and the store is still bound to its old topic."""
+        return self.from_topic_id == bound_id and not self.step.is_over

@@ -5,20 +5,24 @@ import ssl
 import weakref
 from collections.abc import Mapping
 from http import HTTPStatus
-from typing import Final, Protocol
+from typing import Final, NamedTuple, Protocol
 
 import aiohttp
 import msgspec
 
 from sharedlogkv.api import names
 from sharedlogkv.api.moves import MoveRequest
-from sharedlogkv.api.status import ReplicaStatus
+from sharedlogkv.api.status import ReplicaStatus, Successor
 from sharedlogkv.inputs.files import set_verification_rule
 from sharedlogkv_operator.core.access.store_secrets import ReplicaLogin
-from sharedlogkv_operator.core.errors import ReplicaUnreachable
+from sharedlogkv_operator.core.errors import ReplicaRefused, ReplicaUnreachable
 
 REQUEST_SECONDS: Final = 2.0
 DOCUMENT_LIMIT_BYTES: Final = 64 * 1024
+
+MOVE_REQUEST_SECONDS: Final = 15.0
+"""The requests of a move wait for Kafka, or carry a page."""
+PAGE_LIMIT_BYTES: Final = 64 << 20
 
 REQUESTS_LIMIT: Final = 64
 """The most concurrent requests. Further requests wait, and their timeout begins afterwards."""
@@ -31,8 +35,55 @@ _contexts: weakref.WeakValueDictionary[str, ssl.SSLContext] = weakref.WeakValueD
 """The contexts of the open connections, by their CAs. aiohttp reuses a connection only for the same context."""
 
 
+class Content(msgspec.Struct, frozen=True):
+    """A digest of a replica's data, which is the same in a complete copy, and the number of its keys."""
+
+    content: str
+    keys: int
+
+
+class Page(NamedTuple):
+    """A part of a replica's data, the place of the next part unless it is the last, and the number of its keys."""
+
+    data: bytes
+    cursor: str | None
+    keys: int
+
+
+class _Answer(NamedTuple):
+    status: int
+    headers: Mapping[str, str]
+    body: bytes
+
+
 class ReplicaClient(Protocol):
-    """The requests that the operator sends to replicas."""
+    """The requests that the operator sends to replicas. All raise `ReplicaUnreachable`."""
+
+    async def set_writes(self, ip: str, login: ReplicaLogin, *, stops: bool) -> None:
+        """Ask the replica at this address to stop or to resume the store's writes."""
+        ...
+
+    async def read_content(self, ip: str, login: ReplicaLogin) -> Content:
+        """Return the content of an old replica, or of the copy that a new one has loaded."""
+        ...
+
+    async def read_page(self, ip: str, login: ReplicaLogin, *, cursor: str | None) -> Page:
+        """Return a page of a replica that has stopped its writes. The first page has no cursor."""
+        ...
+
+    async def load_page(self, ip: str, login: ReplicaLogin, *, data: bytes) -> None:
+        """Write a page to a store that is not open yet. A first page clears the store."""
+        ...
+
+    async def leave(
+        self, ip: str, login: ReplicaLogin, *, successor: Successor, content: str | None, is_decided: bool
+    ) -> None:
+        """Record the switch if the store still has this content. With `is_decided`, only tell the replica of it."""
+        ...
+
+    async def open_copy(self, ip: str, login: ReplicaLogin, *, content: str) -> None:
+        """Open the new store to its clients, if it has this content. This is idempotent."""
+        ...
 
     async def read_status(self, ip: str, login: ReplicaLogin) -> ReplicaStatus:
         """Return the status of the replica at this address.
@@ -104,7 +155,7 @@ class HttpReplicaClient:
     async def read_status(self, ip: str, login: ReplicaLogin) -> ReplicaStatus:
         """See `ReplicaClient`."""
         try:
-            status, body = await self._request("GET", ip, login, "/status", {})
+            status, _, body = await self._request("GET", ip, login, "/status", {})
             if status != HTTPStatus.OK:
                 raise ReplicaUnreachable(f"its /status can't be read: it answers with status {status}")
             return msgspec.json.decode(body, type=ReplicaStatus)
@@ -134,37 +185,87 @@ class HttpReplicaClient:
         """See `ReplicaClient`."""
         await self._command(ip, login, "/loss/accept", {}, recipient="the replica")
 
+    async def set_writes(self, ip: str, login: ReplicaLogin, *, stops: bool) -> None:
+        """See `ReplicaClient`."""
+        await self._command(ip, login, "/writes/stop" if stops else "/writes/resume", {}, recipient="the replica")
+
+    async def read_content(self, ip: str, login: ReplicaLogin) -> Content:
+        """See `ReplicaClient`."""
+        answer = await self._command(ip, login, "/move/content", {}, recipient="a replica", method="GET")
+        try:
+            return msgspec.json.decode(answer.body, type=Content)
+        except msgspec.DecodeError as error:
+            raise ReplicaUnreachable(f"the content of a replica is invalid: {error}") from error
+
+    async def read_page(self, ip: str, login: ReplicaLogin, *, cursor: str | None) -> Page:
+        """See `ReplicaClient`."""
+        query = {} if cursor is None else {"cursor": cursor}
+        _, headers, body = await self._command(
+            ip, login, "/move/page", query, recipient="the old replica", method="GET"
+        )
+        keys = headers.get("SLKV-Keys", "")
+        return Page(body, headers.get("SLKV-Cursor"), int(keys) if keys.isdecimal() else 0)
+
+    async def load_page(self, ip: str, login: ReplicaLogin, *, data: bytes) -> None:
+        """See `ReplicaClient`."""
+        await self._command(ip, login, "/move/page", {}, recipient="the new leader", data=data)
+
+    async def leave(
+        self, ip: str, login: ReplicaLogin, *, successor: Successor, content: str | None, is_decided: bool
+    ) -> None:
+        """See `ReplicaClient`."""
+        query = {**msgspec.to_builtins(successor), "content": content, "decided": "true" if is_decided else None}
+        given = {name: value for name, value in query.items() if value is not None}
+        await self._command(ip, login, "/move/leave", given, recipient="the old replica")
+
+    async def open_copy(self, ip: str, login: ReplicaLogin, *, content: str) -> None:
+        """See `ReplicaClient`."""
+        await self._command(ip, login, "/move/open", {"content": content}, recipient="the new leader")
+
     async def close(self) -> None:
         """Close the connections."""
         await self._session.close()
 
     async def _command(
-        self, ip: str, login: ReplicaLogin, path: str, query: Mapping[str, str], *, recipient: str
-    ) -> None:
+        self,
+        ip: str,
+        login: ReplicaLogin,
+        path: str,
+        query: Mapping[str, str],
+        *,
+        recipient: str,
+        method: str = "POST",
+        data: bytes | None = None,
+    ) -> _Answer:
         try:
-            status, body = await self._request("POST", ip, login, path, query)
+            answer = await self._request(method, ip, login, path, query, data)
         except (aiohttp.ClientError, OSError, TimeoutError) as error:
             raise ReplicaUnreachable(f"no answer from {recipient}: {_describe(error)}") from error
-        if status >= HTTPStatus.MULTIPLE_CHOICES:
-            raise ReplicaUnreachable(f"{recipient} says {status}: {body.decode(errors='replace')}")
+        if answer.status >= HTTPStatus.MULTIPLE_CHOICES:
+            failure = ReplicaRefused if answer.status == HTTPStatus.CONFLICT else ReplicaUnreachable
+            raise failure(f"{recipient} says {answer.status}: {_read_detail(answer.body)}")
+        return answer
 
     async def _request(
-        self, method: str, ip: str, login: ReplicaLogin, path: str, query: Mapping[str, str]
-    ) -> tuple[int, bytes]:
-        host = f"[{ip}]" if ":" in ip else ip
+        self, method: str, ip: str, login: ReplicaLogin, path: str, query: Mapping[str, str], data: bytes | None = None
+    ) -> _Answer:
+        host, is_move = f"[{ip}]" if ":" in ip else ip, path.startswith("/move/")
         async with (
             self._slots,
             self._session.request(
                 method,
                 f"https://{host}:{self._port}{path}",
                 params=query,
+                data=data,
                 headers={"Authorization": f"Bearer {login.token}"},
                 ssl=_build_context(login.ca_bundle),
                 server_hostname=login.server_name,
                 allow_redirects=False,
+                timeout=aiohttp.ClientTimeout(total=MOVE_REQUEST_SECONDS) if is_move else self._session.timeout,
             ) as response,
         ):
-            return response.status, await _read_body(response)
+            body = await _read_body(response, PAGE_LIMIT_BYTES if is_move and method == "GET" else DOCUMENT_LIMIT_BYTES)
+            return _Answer(response.status, response.headers, body)
 
 
 def build_move_query(move: MoveRequest) -> dict[str, str]:
@@ -194,11 +295,19 @@ def _describe(error: Exception) -> str:
     return str(cause or error) or type(error).__name__
 
 
-async def _read_body(response: aiohttp.ClientResponse) -> bytes:
+def _read_detail(body: bytes) -> str:
+    """Return the message of a problem document, or else the beginning of the body."""
+    try:
+        return str(msgspec.json.decode(body)["detail"])
+    except (msgspec.DecodeError, LookupError, TypeError):
+        return body[:DOCUMENT_LIMIT_BYTES].decode(errors="replace")
+
+
+async def _read_body(response: aiohttp.ClientResponse, limit_bytes: int) -> bytes:
     """Return the body. Its size is limited, because any program may answer at a pod's address."""
     body = bytearray()
     async for chunk in response.content.iter_any():
         body += chunk
-        if len(body) > DOCUMENT_LIMIT_BYTES:
-            raise ReplicaUnreachable(f"its answer is longer than {DOCUMENT_LIMIT_BYTES} bytes")
+        if len(body) > limit_bytes:
+            raise ReplicaUnreachable(f"its answer is longer than {limit_bytes} bytes")
     return bytes(body)

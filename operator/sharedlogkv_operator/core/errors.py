@@ -90,3 +90,11 @@ class TokenRefused(KafkaRefused):
 
 class ReplicaUnreachable(OperatorError):
     """A replica did not answer, or refused a request."""
+
+
+class ReplicaRefused(ReplicaUnreachable):
+    """A replica has refused a request because of its state, so the request has had no effect."""
+
+
+class MoveBlocked(OperatorError):
+    """A store can't move to its new topic now. The message becomes `status.move.problem`."""

@@ -199,6 +199,8 @@ class Controller:
             self._metrics.topics_kept.inc(result.has_kept_topic)
             self._results.pop(key, None)
             self.queue.forget(key)
+            if result.after_seconds is not None:  # Its pods outlive it for this time.
+                self.queue.add_after(key, result.after_seconds)
             return
         self._results[key] = result
         if result.backs_off:

@@ -132,8 +132,9 @@ class Children:
         if await self._pause.is_needed(resource):
             not_paused = await _catch_failure(self._pause.pause(resource))
             not_banned = await _catch_failure(self._write_outdated(resource, self._select_eviction_ban(resource)))
-            finding = outcome.problem or finding or not_paused or not_banned
-            outcome = replace(outcome, are_pods_held=not (not_paused or not_banned))
+            finding = outcome.problem or finding or not_paused
+            # Many clusters refuse a budget that allows no eviction. That must not prevent a rescue.
+            outcome = replace(outcome, are_pods_held=not not_paused, eviction_problem=not_banned)
             outcome = await self._reconcile_cron_job(resource, outcome)
         else:
             outcome = replace(outcome, are_pods_held=find_hold(resource) is not None)  # no pod runs
@@ -321,11 +322,18 @@ class Children:
     async def _choose_write_mode(self, resource: Resource, deployment: JsonObject | None) -> WriteMode:
         """Return the write mode for the pod template. ReplicaSets and pods are listed only while the mode changes."""
         identity, wanted = resource.identity, resource.spec.write_mode
-        restore = parse_restore_status(resource.status)
-        if resource.binding is not None and resource.binding.rescued and restore is not None and restore.is_pending:
+        restore, binding = parse_restore_status(resource.status), resource.binding
+        if binding is not None and binding.rescued and restore is not None and restore.is_pending:
             return WriteMode.LEADER  # Replicas of another mode would serve the empty topic.
         if deployment is not None and parse_template_mode(deployment) == wanted.value:
             return wanted
+        if (
+            deployment is not None
+            and binding is not None
+            and binding.rescued
+            and has_other_topic(deployment, binding.id)
+        ):
+            return wanted  # The old pods write to no topic any more.
         selector = build_selector_text(identity)
         replica_sets = await self._kube.list_replica_sets(identity.namespace, selector)
         pods = await self._kube.list_pods(identity.namespace, selector, fresh=True)
@@ -358,7 +366,7 @@ class Children:
         manifest = build_deployment(resource, topic_id=topic_id, owner=owner, default_image=permit.image)
         if permit.turn is Turn.WAIT and deployment is not None:
             manifest = keep_template(resource, manifest, deployment)
-        manifest = choose_strategy(manifest, deployment, topic_id=topic_id, is_blocked=is_blocked)
+        manifest = choose_strategy(manifest, deployment, topic_id=topic_id, is_blocked=is_blocked, move=resource.move)
         service = await self._kube.get_child("Service", identity.namespace, identity.name, fresh=fresh)
         version = await self._kube.get_version()
         children = [

@@ -70,7 +70,7 @@ class LostRevisionsStep:
     async def reconcile(self, resource: Resource, outcome: Outcome) -> Outcome:
         """Add the log's progress and a pending skip to the outcome. The replicas of a paused store get no report."""
         binding, replicas = outcome.binding, outcome.replicas
-        if binding is None or replicas is None or resource.spec.write_mode is WriteMode.READ_ONLY:
+        if binding is None or replicas is None or outcome.is_moving or resource.spec.write_mode is WriteMode.READ_ONLY:
             return outcome
         memory = self._memories.setdefault((resource.identity.namespace, resource.identity.name), _Memory())
         reports = {pod: report for pod, report in replicas.logs.items() if report.log.id == binding.id}

@@ -22,6 +22,7 @@ from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.clients.replicas import ReplicaClient
 from sharedlogkv_operator.config import Config
 from sharedlogkv_operator.core.children.scaling import ScalingRegistry
+from sharedlogkv_operator.core.children.second_deployment import name_second_deployment
 from sharedlogkv_operator.core.errors import (
     FinalizerRefused,
     KafkaBusy,
@@ -41,7 +42,9 @@ from sharedlogkv_operator.core.model.resource import (
     parse_partial_resource,
     parse_resource,
 )
+from sharedlogkv_operator.core.move.request import may_move
 from sharedlogkv_operator.core.status.ignored_fields import add_ignored_fields
+from sharedlogkv_operator.core.topic.last_copy import find_hold
 from sharedlogkv_operator.core.topic.rescue import advance_rescue
 from sharedlogkv_operator.core.topic.topic import may_bind
 from sharedlogkv_operator.reconcile import legacy
@@ -52,9 +55,12 @@ from sharedlogkv_operator.reconcile.children import Children
 from sharedlogkv_operator.reconcile.deletion import Deletion
 from sharedlogkv_operator.reconcile.dry_run import DryRun, find_pause
 from sharedlogkv_operator.reconcile.encryption import EncryptionStep
+from sharedlogkv_operator.reconcile.keeper import Keeper
 from sharedlogkv_operator.reconcile.last_copy import LastCopyStep
 from sharedlogkv_operator.reconcile.lost_revisions import LostRevisionsStep
 from sharedlogkv_operator.reconcile.memory import MemoryStep
+from sharedlogkv_operator.reconcile.move.run import MoveParts
+from sharedlogkv_operator.reconcile.move.step import MoveStep
 from sharedlogkv_operator.reconcile.replicas import ReplicaObserver
 from sharedlogkv_operator.reconcile.report import Reporter
 from sharedlogkv_operator.reconcile.restore import RestoreStep
@@ -99,12 +105,14 @@ class Reconciler:
         self._prefixes = config.allowed_topics
         self._upgrades = UpgradeGate(kube, config=config, now=now, enqueue=enqueue)
         self._children = Children(kube, self._upgrades, config=config, scaling_registry=scaling_registry, now=now)
-        self._observer = ReplicaObserver(kube, replica_client)
+        self._observer = ReplicaObserver(kube, replica_client, now=now)
         self._memory = MemoryStep(self._observer, now=now)
         self._reporter = Reporter(
             kube, scaling_registry=scaling_registry, instance=instance, now=now, lease=config.lease
         )
         self._topic = TopicStep(kube, access, self._observer, prefixes=self._prefixes, now=now)
+        self._move = MoveStep(MoveParts(kube, self._topic, self._observer, replica_client, self._memory, now))
+        self._keeper = Keeper(kube, self._reporter, now=now)
         self._lost_revisions = LostRevisionsStep(kube, access, self._observer, replica_client, now=now)
         self._leader_transfer = LeaderTransfer(self._observer, replica_client, now=now)
         self._take_over = TakeOver(self._observer, replica_client, now=now)
@@ -178,16 +186,18 @@ class Reconciler:
             self._upgrades.forget(namespace, name)
             self._lost_revisions.forget(namespace, name)
             self._memory.forget(namespace, name)
-            return Result(None)
+            self._move.forget(namespace, name)
+            return Result(None, after_seconds=await self._keeper.expire(namespace, name))
         stored, pruned = await keep_spec_whole(self._kube, parse_partial_resource(raw))
         try:
             resource = add_ignored_fields(legacy.translate(parse_resource(stored.raw)), pruned)
         except SpecInvalid as error:
             return await self._fail(stored, Finding(Reason.SPEC_INVALID, str(error)))
         is_deleted = resource.identity.deletion_time is not None
-        if not fresh and (is_deleted or may_bind(resource)):
-            # Deleting or binding a topic can't be undone, so it must not follow a cached spec.
+        if not fresh and (is_deleted or may_bind(resource) or may_move(resource)):
+            # Deleting, binding or leaving a topic can't be undone, so it must not follow a cached spec.
             return await self._run(namespace, name, fresh=True)
+        resource = await self._move.keep_bound_kafka(resource)
         pause = find_pause(resource)
         if not is_deleted and await self._migration.prepare(resource, is_paused=pause is not None):
             return await self._run(namespace, name, fresh=True)
@@ -214,11 +224,13 @@ class Reconciler:
         """Bring the Secrets, the topic and the other children in line with the spec."""
         access = await self._access.reconcile(resource)
         resource = await self._deletion.update_finalizer(resource)
-        resource, outcome = await self._topic.reconcile(resource)
+        resource, outcome = await self._move.reconcile(resource)
         resource, outcome = await self._migration.orphan_old_replicas(resource, access.add_to(outcome))
         resource, outcome = await self._observe(resource, outcome)
         outcome = await self._children.reconcile(self._memory.resize(resource, outcome.replicas), outcome)
         outcome = access.clients.add_to(await self._observer.check(resource, outcome))
+        resource, outcome = await self._move.finish(resource, outcome)
+        outcome = await self._keep_pods(resource, outcome)
         outcome = await self._lost_revisions.reconcile(resource, outcome)
         outcome = await self._restore.reconcile(self._upgrades.keep_image(resource), outcome)
         outcome = await self._last_copy.back_up(resource, outcome)
@@ -228,6 +240,14 @@ class Reconciler:
         outcome = await self._leader_transfer.advance(resource, outcome)
         outcome = await self._take_over.advance(resource, outcome)
         return await self._report(resource, outcome, settled=await self._remember(resource, outcome, access))
+
+    async def _keep_pods(self, resource: Resource, outcome: Outcome) -> Outcome:
+        """Let the pods outlive the resource while its manifest alone would not bring the data back."""
+        is_moving = resource.is_moving or (outcome.replicas is not None and outcome.replicas.has_second_pods)
+        is_needed = bool(find_hold(resource) or is_moving) and not resource.spec.topic.is_reclaimed
+        topic_id = resource.move and resource.move.topic_id
+        second = name_second_deployment(resource.identity, topic_id) if topic_id else None
+        return await self._keeper.reconcile(resource, outcome, is_needed=is_needed, second_deployment=second)
 
     async def _remember(self, resource: Resource, outcome: Outcome, access: AccessResult) -> SettledStore | None:
         """Return the inputs and results that a later check needs; None if an input could not be read."""
@@ -260,7 +280,7 @@ class Reconciler:
             resource, outcome = await self._observe(resource, outcome)
             resized = self._memory.resize(resource, outcome.replicas)
             outcome = await self._children.reconcile(resized, access.add_to(outcome))
-            outcome = access.clients.add_to(outcome)
+            outcome = await self._keep_pods(resource, access.clients.add_to(outcome))
             outcome = await self._last_copy.back_up(resource, outcome)
         return await self._report(resource, await self._lost_revisions.reconcile(resource, outcome))
 

@@ -3,8 +3,9 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
+from datetime import datetime
 from functools import partial
-from typing import Final
+from typing import Final, TypeAlias
 
 from msgspec import structs
 
@@ -20,6 +21,7 @@ from sharedlogkv_operator.core.children.manifests import (
     build_selector_text,
 )
 from sharedlogkv_operator.core.children.scaling import count_replicas
+from sharedlogkv_operator.core.children.second_deployment import name_second_deployment
 from sharedlogkv_operator.core.children.template_tracker import TemplateTracker
 from sharedlogkv_operator.core.children.upgrade import read_image
 from sharedlogkv_operator.core.children.write_mode import parse_template_mode
@@ -32,8 +34,10 @@ from sharedlogkv_operator.core.model.pods import (
     DELETION_COST,
     PodView,
     find_address,
+    list_ending_pods,
     read_encryption,
     read_template_variables,
+    view_deployment,
     view_pods,
 )
 from sharedlogkv_operator.core.model.resource import Identity, Resource, SecretRole, WriteMode
@@ -48,14 +52,18 @@ MAX_OWNER_LAG_SECONDS: Final = 5
 
 NO_RECIPIENT: Final = "no replica can be asked"
 
+Command: TypeAlias = Callable[[str, ReplicaLogin], Awaitable[None]]
+"""A command of `ReplicaClient`, which lacks only the address and the login."""
+
 
 class ReplicaObserver:
     """Reads the state of a store's replicas, marks the leader's pod, and delivers the commands of other steps."""
 
-    def __init__(self, kube: KubeClient, replica_client: ReplicaClient) -> None:
+    def __init__(self, kube: KubeClient, replica_client: ReplicaClient, *, now: Callable[[], datetime]) -> None:
         """Create the step. All stores share it."""
         self._kube = kube
         self._replica_client = replica_client
+        self._now = now
         self._logins: dict[tuple[str, str], ReplicaLogin] = {}
         self._templates = TemplateTracker()
 
@@ -81,16 +89,22 @@ class ReplicaObserver:
             binding = structs.replace(binding, beginning_lost=True)  # the operator may be unable to ask Kafka
         return replace(outcome, replicas=replicas, binding=binding, lacks_deployment=False)
 
-    async def observe(self, resource: Resource, *, earlier: Replicas | None = None) -> Replicas | None:
+    async def observe(
+        self, resource: Resource, *, earlier: Replicas | None = None, is_second: bool = False
+    ) -> Replicas | None:
         """Return the state of the replicas, or None if the store has no Deployment.
 
-        This returns `earlier` if the Deployment and the state of the Service have not changed since.
+        This returns `earlier` if the Deployment and the state of the Service have not changed since. The pods include
+        those that a move has started for the bound topic. With `is_second`, only these and their Deployment count.
 
         Raises:
             KubeUnavailable, KubeRefused: the pods can't be listed.
         """
-        identity = resource.identity
-        deployment = await self._kube.get_child("Deployment", identity.namespace, identity.name)
+        identity, topic_id = resource.identity, resource.binding.id if resource.binding else ""
+        second = name_second_deployment(identity, topic_id)
+        deployment = await self._kube.get_child(
+            "Deployment", identity.namespace, second if is_second else identity.name
+        )
         if deployment is None or not is_owned_or_adoptable(deployment, resource):
             return None
         version = str(get_object(deployment, "metadata").get("resourceVersion"))
@@ -100,7 +114,8 @@ class ReplicaObserver:
         modes = {mode.value: mode for mode in WriteMode}
         write_mode = modes.get(parse_template_mode(deployment) or "", resource.spec.write_mode)
         listed = await self._kube.list_pods(identity.namespace, build_selector_text(identity))
-        pods = view_pods(listed, deployment_name=identity.name)
+        second_pods = view_pods(listed, deployment_name=second)
+        pods = second_pods if is_second else view_pods(listed, deployment_name=identity.name) + second_pods
         login = await self._read_login(identity)
         reports = await asyncio.gather(*(self._ask_replica(pod, login) for pod in pods))
         statuses = {pod.name: status for pod, (_, status) in zip(pods, reports, strict=True) if status is not None}
@@ -111,7 +126,7 @@ class ReplicaObserver:
         variables = read_template_variables(deployment)
         return Replicas(
             wanted=count_replicas(resource.spec, deployment),
-            deployment=self._templates.view(deployment),
+            deployment=view_deployment(deployment) if is_second else self._templates.view(deployment),
             write_mode=write_mode,
             spec=resource.spec,
             binding=resource.binding,
@@ -125,6 +140,8 @@ class ReplicaObserver:
             template_image=read_image(deployment),
             template_encryption=read_encryption(get_object(deployment, "spec", "template")),
             has_etcd_port=constants.ENV_ETCD_PORT in variables,
+            has_second_pods=bool(second_pods),
+            ending_pods=list_ending_pods(listed, topic_id=topic_id, now=self._now()),
         )
 
     async def read_topic_owner(self, resource: Resource, *, topic_id: str) -> TopicOwner | None:
@@ -150,15 +167,23 @@ class ReplicaObserver:
             raise ReplicaUnreachable("no replica has read the owner of the topic yet")
         return topic_owner
 
-    async def send(self, identity: Identity, ip: str, command: Callable[[str, ReplicaLogin], Awaitable[None]]) -> str:
+    async def send(self, identity: Identity, ip: str, command: Command) -> str:
         """Call a command of `ReplicaClient` with the store's login. Return the problem; empty if the replica agrees."""
         try:
-            if (login := await self._read_login(identity)) is None:
-                return NO_RECIPIENT
-            await command(ip, login)
+            await command(ip, await self.require_login(identity))
         except (KubeFailure, ReplicaUnreachable) as error:
             return str(error)
         return ""
+
+    async def send_to_all(self, identity: Identity, pods: Sequence[PodView], command: Command) -> None:
+        """Send a command to the running pods. A failure is ignored, because their next status shows it."""
+        await asyncio.gather(*(self.send(identity, pod.ip, command) for pod in pods if pod.ip is not None))
+
+    async def require_login(self, identity: Identity) -> ReplicaLogin:
+        """Return the store's login. Raises `ReplicaUnreachable` without one, and `KubeFailure`."""
+        if (login := await self._read_login(identity)) is None:
+            raise ReplicaUnreachable(NO_RECIPIENT)
+        return login
 
     async def _read_login(self, identity: Identity) -> ReplicaLogin | None:
         """Return the latest credentials that the store's Secrets have had, or None.

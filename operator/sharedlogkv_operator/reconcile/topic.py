@@ -24,6 +24,7 @@ from sharedlogkv_operator.core.errors import (
     KafkaRefused,
     KafkaUnavailable,
     KubeFailure,
+    MoveBlocked,
     OperatorError,
     ReplicaUnreachable,
     TopicClaimed,
@@ -34,6 +35,7 @@ from sharedlogkv_operator.core.model.events import EventReason
 from sharedlogkv_operator.core.model.outcome import Event, Outcome
 from sharedlogkv_operator.core.model.rescue import RescueState, RescueStatus
 from sharedlogkv_operator.core.model.resource import Resource, TopicBinding, TopicOrigin, WriteMode
+from sharedlogkv_operator.core.move.target import build_target
 from sharedlogkv_operator.core.status.status import add_encryption
 from sharedlogkv_operator.core.topic.encryption import find_key_obstacle, reset_encryption
 from sharedlogkv_operator.core.topic.first_offset import check_first_offset
@@ -96,52 +98,76 @@ class TopicStep:
         """
         if not is_move_requested(resource):
             return await self._check(resource)
-        moved = find_move_obstacle(resource) or await self._move(resource)
-        if not isinstance(moved, str):
-            return moved
-        resource, outcome = await self._check(resource)
-        return resource, replace(outcome, move_problem=moved)
+        try:
+            return await self._rescue_in_place(resource)
+        except MoveBlocked as error:
+            resource, outcome = await self._check(resource)
+            return resource, replace(outcome, move_problem=str(error))
 
-    async def _move(self, resource: Resource) -> tuple[Resource, Outcome] | str:
-        """Bind the store to the new topic of its rescue, or return the problem that prevents this."""
-        former, name = resource.binding, resource.next_topic_name or resource.spec.topic.name
-        assert former is not None, "only a bound store is held"
-        spec = structs.replace(resource.spec, topic=structs.replace(resource.spec.topic, name=name))
-        target = reset_encryption(replace(resource, spec=spec, binding=None, next_topic_name=None))
+    async def identify(self, target: Resource) -> tuple[str | None, str | None]:
+        """Return the ids of the topic that has the name of `target`, and of its Kafka. Raises `MoveBlocked`."""
+        try:
+            async with self._kafka.borrow(target) as admin:
+                observed = await admin.describe_topic(target.spec.topic.name)
+                return None if observed is None else observed.id, await admin.read_cluster_id()
+        except KafkaFailure as error:
+            raise MoveBlocked(str(error)) from error
+
+    async def provide_successor(
+        self, resource: Resource, name: str, *, used_id: str | None = None, must_exist: bool = False
+    ) -> TopicBinding:
+        """Create or adopt the topic to which a bound store moves. It must be empty, or have the id `used_id`.
+
+        Raises:
+            MoveBlocked: the topic can't be used, or with `must_exist` does not have this id.
+        """
+        former, target = resource.binding, build_target(resource, name)
+        assert former is not None, "only a bound store moves"
         is_exempt = former.exempt_from_prefixes and name == former.name
         if not is_exempt and (refusal := self._prefixes.find_refusal(target)) is not None:
-            return refusal.message
+            raise MoveBlocked(refusal.message)
         with self._conflicts.lock(target):
             try:
                 secrets = await read_key_secrets(self._kube, target)
                 if obstacle := find_key_obstacle(target, await self._observer.observe(resource), secrets):
-                    return obstacle
+                    raise MoveBlocked(obstacle)
                 async with self._kafka.borrow(target) as admin:
                     observed = await admin.describe_topic(name)
-                    if observed is not None and (end := await admin.read_end_offset(name)) is None:
-                        return f"no broker tells if topic {name} is empty; check its leader"
-                    if observed is not None and (end or observed.id == former.id):
-                        return f"topic {name} exists and is not new; name another topic"
+                    if observed is not None and observed.id == used_id:
+                        target = build_target(resource, name, topic_id=used_id)
+                    elif must_exist:
+                        raise MoveBlocked(f"this Kafka lacks topic {name}, id {used_id}, for which the store has left")
+                    elif observed is not None:
+                        await _require_empty(admin, name, is_bound=observed.id == former.id)
                     outcome = await self._apply(admin, target, observed)
             except _FAILURES as error:
-                return str(error)
-            assert outcome.topic is not None, "each decision has a finding"
-            if outcome.binding is None or outcome.topic.reason not in TOPIC_USABLE:
-                return outcome.topic.message
-            replicas = await self._observer.observe(resource)
-            if replicas is not None and replicas.accepts_writes:  # the request may have outlived its command
-                return "a replica accepts writes again, so the saved data may be outdated"
-            binding = structs.replace(outcome.binding, exempt_from_prefixes=is_exempt)
-            status = {
-                **add_encryption(resource.status, target),
-                "topic": binding.to_json(),
-                "rescue": RescueStatus(former.id, RescueState.RESTORING).to_json(),
-                "restore": RestoreStatus(RestoreState.AWAITED).to_json(),
-            }
-            # If the rescue was cancelled meanwhile, the old pods take writes again, and must stay.
-            written = await self._kube.write_status(resource.identity, status, if_unchanged=True)
-            self._creator.forget(target)
-        return target.after_write(written), replace(outcome, binding=binding, wants_leader=True, first_offset=0)
+                raise MoveBlocked(str(error)) from error
+        assert outcome.topic is not None, "each decision has a finding"
+        if outcome.binding is None or outcome.topic.reason not in TOPIC_USABLE:
+            raise MoveBlocked(outcome.topic.message)
+        self._creator.forget(target)
+        return structs.replace(outcome.binding, exempt_from_prefixes=is_exempt)
+
+    async def _rescue_in_place(self, resource: Resource) -> tuple[Resource, Outcome]:
+        """Bind the store to the new topic of its rescue. Raises `MoveBlocked`."""
+        former, name = resource.binding, resource.next_topic_name or resource.spec.topic.name
+        assert former is not None, "only a bound store is held"
+        if obstacle := find_move_obstacle(resource):
+            raise MoveBlocked(obstacle)
+        binding, target = await self.provide_successor(resource, name), build_target(resource, name)
+        replicas = await self._observer.observe(resource)
+        if replicas is not None and replicas.accepts_writes:  # the request may have outlived its command
+            raise MoveBlocked("a replica accepts writes again, so the saved data may be outdated")
+        status = {
+            **add_encryption(resource.status, target),
+            "topic": binding.to_json(),
+            "rescue": RescueStatus(former.id, RescueState.RESTORING).to_json(),
+            "restore": RestoreStatus(RestoreState.AWAITED).to_json(),
+        }
+        # If the rescue was cancelled meanwhile, the old pods take writes again, and must stay.
+        written = await self._kube.write_status(resource.identity, status, if_unchanged=True)
+        topic = Finding(Reason.TOPIC_BOUND, f"bound to topic {name}, id {binding.id}")
+        return target.after_write(written), Outcome(topic, binding, wants_leader=True, first_offset=0)
 
     async def _check(self, resource: Resource) -> tuple[Resource, Outcome]:
         """Check the bound topic, or bind the topic of the spec."""
@@ -149,7 +175,7 @@ class TopicStep:
         events: tuple[Event, ...] = ()
         with self._conflicts.lock(resource):
             try:
-                resource = await self._recover_binding(resource)
+                resource = await self.recover_binding(resource)
                 async with self._kafka.borrow(resource) as admin:
                     observed = await _describe_topic(admin, resource)
                     first_offset = await _read_first_offset(admin, resource, observed)
@@ -178,7 +204,7 @@ class TopicStep:
         """Return the decision that `reconcile` would carry out, the checked binding, and the topic's first offset."""
         first_offset = None
         try:
-            resource = await self._recover_binding(resource)
+            resource = await self.recover_binding(resource)
             async with self._kafka.borrow(resource) as admin:
                 observed = await _describe_topic(admin, resource)
                 first_offset = await _read_first_offset(admin, resource, observed)
@@ -191,16 +217,17 @@ class TopicStep:
             decision = RefuseTopic(_name_failure(error), str(error))
         return decision, resource.binding, first_offset
 
-    async def _recover_binding(self, resource: Resource) -> Resource:
+    async def recover_binding(self, resource: Resource) -> Resource:
         """Return the resource with the binding of its Deployment, if the status has none."""
         if resource.binding is not None:
             return resource
         identity = resource.identity
         deployment = await self._kube.get_child("Deployment", identity.namespace, identity.name, fresh=True)
         binding = None if deployment is None else recover_binding(resource, deployment)
-        if binding is not None:
-            await self._conflicts.check(resource, topic_id=binding.id, is_adopting=True)
-        return replace(resource, binding=binding)
+        if binding is None:
+            return resource
+        await self._conflicts.check(resource.bind(binding), topic_id=binding.id, is_adopting=True)
+        return resource.bind(binding)
 
     async def _decide(
         self, admin: KafkaAdmin, resource: Resource, observed: ObservedTopic | None, *, is_just_created: bool = False
@@ -258,6 +285,7 @@ class TopicStep:
             )
             events += _build_binding_events(resource, binding)
         is_new_topic = binding != resource.binding and binding.is_created
+        binding = structs.replace(binding, cluster_id=binding.cluster_id or await admin.read_cluster_id())
         if decision.missing_acls:
             refusal = admin.build_acl_error(decision.missing_acls, name)
             if not is_new_topic:
@@ -313,6 +341,13 @@ async def _describe_topic(admin: KafkaAdmin, resource: Resource) -> ObservedTopi
     return await admin.describe_topic(name, binding.id if binding is not None and binding.name == name else None)
 
 
+async def _require_empty(admin: KafkaAdmin, name: str, *, is_bound: bool) -> None:
+    if (end := await admin.read_end_offset(name)) is None:
+        raise MoveBlocked(f"no broker tells if topic {name} is empty; check its leader")
+    if end or is_bound:
+        raise MoveBlocked(f"topic {name} exists and is not new; name another topic")
+
+
 async def _require_first_offset(admin: KafkaAdmin, name: str) -> int:
     """Return the first offset of a topic. A new topic has a leader only after a moment, so this asks several times."""
     for _ in range(OFFSET_ATTEMPTS):
@@ -341,6 +376,9 @@ def _build_binding_events(resource: Resource, new: TopicBinding) -> Iterator[Eve
     if old is not None and constants.ACCEPT_LOSS_ANNOTATION in resource.annotations:
         text = f"the loss of topic {old.name}, id {old.id}, was accepted"
         yield Event(True, EventReason.TOPIC_LOSS_ACCEPTED.value, text)
+    if old is None and new.is_created and resource.spec.topic.move_from and not resource.spec.bootstrap:
+        text = f"the store starts empty, because no pod has the data of the topic {resource.spec.topic.move_from}"
+        yield Event(True, EventReason.STARTED_EMPTY.value, text)
     if new.is_created:
         yield Event(False, EventReason.TOPIC_CREATED.value, f"created topic {new.name}, id {new.id}")
     else:

@@ -105,9 +105,10 @@ spec:
             - rule: >-
                 (has(self.spec.topic.name) ? self.spec.topic.name : '') ==
                 (has(oldSelf.spec.topic.name) ? oldSelf.spec.topic.name : '') ||
+                has(self.spec.topic.moveFrom) || has(oldSelf.spec.topic.moveFrom) ||
                 has(oldSelf.status) && (has(oldSelf.status.rescue) && oldSelf.status.rescue.state == 'Holding' ||
                 has(oldSelf.status.topic) && has(self.spec.topic.name) && self.spec.topic.name == oldSelf.status.topic.name)
-              message: spec.topic.name is immutable; `kubectl slkv rescue` moves a store to another topic
+              message: spec.topic.name is immutable, unless spec.topic.moveFrom has the id in status.topic.id
           properties:
             apiVersion:
               type: string
@@ -493,7 +494,7 @@ spec:
                     name:
                       type: string
                       description: >-
-                        Name of the topic. Defaults to "<namespace>.<name>" of this resource. Only a rescue changes it.
+                        Name of the topic. Defaults to "<namespace>.<name>" of this resource. A change needs moveFrom.
                         Must begin with "<namespace>.", unless the operator's settings allow other prefixes.
                       minLength: 1
                       maxLength: 249
@@ -501,6 +502,19 @@ spec:
                       x-kubernetes-validations:
                         - rule: self != '.' && self != '..'
                           message: topic.name may not be "." or ".."
+                    moveFrom:
+                      type: string
+                      description: >-
+                        Id of the topic to leave, from status.topic.id. The store then moves to the topic, the Kafka
+                        and the encryption of this spec, or rescues its data after a loss. Another id has no effect, so
+                        the field may stay.
+                      maxLength: 64
+                    onLoss:
+                      type: string
+                      description: >-
+                        Policy for a topic that Kafka has lost. With "Rescue", the operator copies the replicas' data
+                        into a new topic of the same name, if no write can be missing. The default is "Wait".
+                      enum: [Wait, Rescue]
                     replicationFactor:
                       type: integer
                       format: int32
@@ -596,9 +610,9 @@ spec:
                       type: boolean
                       description: >-
                         Allows steps that can lose data. These are reclaimPolicy Delete, the annotation
-                        sharedlog.dev/accept-topic-loss, the take-over of a replaced topic, and a change of
-                        cleanup.policy on an adopted topic. Compaction deletes records without a key and all but the
-                        newest record of each key.
+                        sharedlog.dev/accept-topic-loss, the take-over of a replaced topic, a rescue from replicas that
+                        may lack data, and a change of cleanup.policy on an adopted topic. Compaction deletes records
+                        without a key and all but the newest record of each key.
                       default: false
                     reclaimPolicy:
                       type: string
@@ -1910,7 +1924,7 @@ spec:
                   type: object
                   description: >-
                     Encrypts the topic. A topic is encrypted from its first record or never, so adding or removing the
-                    field takes effect when kubectl slkv rescue moves the store to a new topic.
+                    field takes effect when topic.moveFrom moves the store to a new topic.
                   required: [secretName, key]
                   properties:
                     secretName:
@@ -2263,7 +2277,13 @@ spec:
                       description: A lost revision that replicas know from their start. It stays after the skip.
                     rescued:
                       type: boolean
-                      description: True if a rescue fills or has filled the topic. spec.bootstrap then does not.
+                      description: True if a move or a rescue fills or has filled the topic. spec.bootstrap then does not.
+                    clusterId:
+                      type: string
+                      description: Id of the Kafka cluster that has the topic.
+                    formerServers:
+                      type: string
+                      description: The Kafka that the store has left last. A spec that names it again moves nothing.
                     lastCopy:
                       type: object
                       description: Set while pods may have data that the topic lacks. The operator ends no pod meanwhile.
@@ -2310,9 +2330,67 @@ spec:
                           id:
                             type: string
                             description: Id that follows from the key's bytes. It is no secret.
+                move:
+                  type: object
+                  description: The latest move to another topic.
+                  required: [step, fromTopicId, topic, bootstrapServers]
+                  properties:
+                    step:
+                      type: string
+                      enum: [Preparing, Copying, Switching, Switched, Replacing, Done, Cancelled]
+                      description: >-
+                        The writes are stopped from "Copying" until "Replacing". From "Switched" on, nothing cancels
+                        the move.
+                    fromTopicId:
+                      type: string
+                      description: Id of the old topic.
+                    topic:
+                      type: string
+                      description: Name of the new topic.
+                    bootstrapServers:
+                      type: string
+                      description: Kafka of the new topic.
+                    topicId:
+                      type: string
+                      description: Id of the new topic, once it exists.
+                    topicCreated:
+                      type: boolean
+                      description: True if the operator has created it.
+                    keys:
+                      type: integer
+                      format: int64
+                      description: Number of keys to copy.
+                    copiedKeys:
+                      type: integer
+                      format: int64
+                      description: Number of copied keys.
+                    content:
+                      type: string
+                      description: Digest of the verified copy.
+                    problem:
+                      type: string
+                      description: The reason why the move does not go on.
+                    failures:
+                      type: integer
+                      format: int32
+                      description: Number of failed copies. Each lengthens the pause before the next one.
+                    failureTime:
+                      type: string
+                      format: date-time
+                      description: Time of the last failed copy.
+                    failedGeneration:
+                      type: integer
+                      format: int64
+                      description: Generation of the spec at that time. A new one is tried at once.
+                    unaskedTimes:
+                      type: array
+                      description: The times at which onLoss has created a topic within the last day.
+                      items:
+                        type: string
+                        format: date-time
                 rescue:
                   type: object
-                  description: State of kubectl slkv rescue. Unset if no rescue runs.
+                  description: State of a rescue in place. Unset if none runs.
                   required: [topicId, state]
                   properties:
                     topicId:

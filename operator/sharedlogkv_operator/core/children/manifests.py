@@ -271,11 +271,17 @@ def build_log_url(bootstrap_servers: str, topic_name: str) -> str:
     return f"kafka://{bootstrap_servers}/{topic_name}"
 
 
+def parse_log_url(variables: Mapping[str, str]) -> tuple[str, str] | None:
+    """Return the brokers and the topic in a replica's variables, or None if they have none."""
+    scheme, _, rest = variables.get(constants.ENV_LOG, "").partition("://")
+    brokers, slash, topic = rest.rpartition("/")
+    return (brokers, topic) if scheme == "kafka" and slash else None
+
+
 def parse_bootstrap_servers(deployment: JsonObject) -> str | None:
     """Return the brokers in the Deployment's pod template, or None if it has no replica container."""
-    scheme, _, rest = read_template_variables(deployment).get(constants.ENV_LOG, "").partition("://")
-    brokers, slash, _ = rest.rpartition("/")
-    return brokers if scheme == "kafka" and slash else None
+    place = parse_log_url(read_template_variables(deployment))
+    return None if place is None else place[0]
 
 
 def add_metadata(manifest: Manifest, field: Literal["labels", "annotations"], values: JsonObject) -> Manifest:

@@ -13,8 +13,9 @@ TOPIC_NOTICES: Final = ("TopicLimited", "TopicUnverified")
 """The conditions about the settings of a usable topic. They exist only while they are True."""
 
 ENCRYPTION_LIMITED: Final = "EncryptionLimited"
+RESCUE_WITHHELD: Final = "RescueWithheld"
 
-STEP_NOTICES: Final = ("UpgradeHalted", "MemoryLimited", "CertificateLimited", ENCRYPTION_LIMITED)
+STEP_NOTICES: Final = ("UpgradeHalted", "MemoryLimited", "CertificateLimited", ENCRYPTION_LIMITED, RESCUE_WITHHELD)
 """The conditions that steps set with `Outcome.notices`. They exist only while they are True."""
 
 STABLE_CONDITIONS: Final = ("Ready", "Available", "Reconciling", "Stalled")
@@ -60,6 +61,8 @@ CONDITION_TYPES: Final = {
     "MemoryLimited": "The store needs more memory, and the operator can't add it. Absent otherwise.",
     "CertificateLimited": "Clients can connect, but the certificate needs attention. Absent otherwise.",
     ENCRYPTION_LIMITED: "A key is missing, or the store does not follow `spec.encryption` yet. Absent otherwise.",
+    RESCUE_WITHHELD: "The operator does not rescue the store unasked, despite `topic.onLoss`. Absent otherwise.",
+    "ManifestOutdated": "The store has moved, and its manifest must follow. Absent otherwise.",
     "ScalingActive": (
         "The operator sets the number of replicas. Only with `autoscaling.mode: BuiltIn`. While it is False for a "
         "suspended or paused store, `status.scaling` keeps its contents."

@@ -51,14 +51,18 @@ class EventReason(Enum):
     """The take-over in `sharedlog.dev/take-over` has ended, and the topic belongs to this resource."""
     TAKE_OVER_FAILED = "TakeOverFailed"
     """Warning: the topic has another store, the resource still uses its own topic, or the take-over has timed out."""
+    MOVED = "Moved"
+    """All pods serve the new topic of a move."""
+    LAST_COPY_KEPT = "LastCopyKept"
+    """Warning: the resource was deleted, but its pods stay for a day (docs/operations.md#the-last-copy)."""
     RESCUED = "Rescued"
-    """`kubectl slkv rescue` has restored the data into the new topic."""
+    """A rescue in place has restored the data into the new topic."""
     RESCUE_FAILED = "RescueFailed"
     """Warning: the target of a rescue was the store's own topic."""
     MIGRATED = "Migrated"
     """The operator has replaced the replicas of the first release (docs/upgrading.md)."""
     STARTED_EMPTY = "StartedEmpty"
-    """The store has started without keys, because no backup was restored."""
+    """The store has started without keys, because no backup was restored, or no pod has the data of `moveFrom`."""
     RESTORE_WARNING = "RestoreWarning"
     """Warning: check the restored data; see `status.restore.warnings`."""
     CA_ADDED = "CAAdded"
@@ -78,6 +82,7 @@ CONDITIONS_WITH_EVENTS: Final = (
     "Deprecated",
     "FieldsIgnored",
     "Oversized",
+    "ManifestOutdated",
     "ReplicaWarning",
     *TOPIC_NOTICES,
     *STEP_NOTICES,

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 
 from sharedlogkv.api.names import Feature
 from sharedlogkv.api.reasons import Reason
-from sharedlogkv.api.status import KeysStatus, MapStatus, ReplicaStatus
+from sharedlogkv.api.status import KeysStatus, MapStatus, ReplicaStatus, Successor
 from sharedlogkv_operator.core.json_fields import JsonObject
 from sharedlogkv_operator.core.model.backup_status import BackupStatus, RestoreStatus, merge_reports
 from sharedlogkv_operator.core.model.client_trust import ClientTrust
@@ -54,6 +54,8 @@ class Replicas:
         template_image: the replicas' image in this template.
         template_encryption: the Secret and the key in this template; None if it has none.
         has_etcd_port: True if this template has the etcd port.
+        has_second_pods: True if `pods` includes pods of the second Deployment of a move.
+        ending_pods: the terminating pods of the topic that may still serve. They are not asked.
     """
 
     wanted: int
@@ -71,6 +73,35 @@ class Replicas:
     template_image: str | None = None
     template_encryption: EncryptionSpec | None = None
     has_etcd_port: bool = False
+    has_second_pods: bool = False
+    ending_pods: tuple[str, ...] = ()
+
+    @property
+    def addresses(self) -> dict[str, str]:
+        """The address of each running pod."""
+        return {pod.name: pod.ip for pod in self.pods if pod.ip is not None}
+
+    @property
+    def silent_pods(self) -> list[str]:
+        """The pods that may run a replica, and have not answered."""
+        return [*(pod for pod in self.addresses if pod not in self.statuses), *self.ending_pods]
+
+    @property
+    def is_log_followed(self) -> bool:
+        """True if the map of a replica still follows the log."""
+        return any(not state.detached for state in self.maps.values())
+
+    @property
+    def successor(self) -> Successor | None:
+        """The topic for which the store has left the bound one; None unless a replica knows of one."""
+        return next((status.successor for status in self.statuses.values() if status.successor), None)
+
+    @property
+    def is_switch_recorded(self) -> bool:
+        """True if a replica has read the successor in the log, which then names another owner."""
+        return any(
+            each.successor and each.ownership and each.ownership.owner != self.owner for each in self.statuses.values()
+        )
 
     @property
     def ready(self) -> dict[str, ReplicaStatus]:
@@ -235,7 +266,9 @@ class Outcome:
         progress: a point that the log has reached; None if it was not observed.
         pending_skip: set while the replicas have not skipped revisions that the operator knows to be lost.
         client_trust: the CAs that clients must trust; None if they were not observed.
-        are_pods_held: True if the pods must stay, and neither a rollout nor an eviction can end one.
+        are_pods_held: True if the pods must stay, and no rollout can end one.
+        eviction_problem: the reason why such pods can still be evicted.
+        is_moving: True if the store is between its old and its new topic, so the pass has not asked Kafka.
         move_problem: the reason why a rescue has not moved the store to its new topic.
         rescue: the new state of a rescue; None if it stays or has ended.
         is_rescue_over: True if the pass has found that no rescue runs.
@@ -270,6 +303,8 @@ class Outcome:
     client_trust: ClientTrust | None = None
     topic_notices: Mapping[str, Finding] | None = None
     are_pods_held: bool = False
+    eviction_problem: Finding | None = None
+    is_moving: bool = False
     move_problem: str | None = None
     rescue: RescueStatus | None = None
     is_rescue_over: bool = False

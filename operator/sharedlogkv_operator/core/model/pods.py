@@ -108,6 +108,7 @@ class PodView:
         refuses_settings: the replica's container is down, and has ended with the status for invalid settings.
         is_unschedulable: the scheduler has found no node for the pod.
         encryption: the Secret and the key that the pod was given; None if it has none.
+        image: the replica's image.
     """
 
     name: str
@@ -132,6 +133,7 @@ class PodView:
     is_unschedulable: bool = False
     refuses_settings: bool = False
     encryption: EncryptionSpec | None = None
+    image: str = ""
 
 
 def view_deployment(deployment: JsonObject) -> DeploymentView:
@@ -168,6 +170,13 @@ def find_address(pod: JsonObject) -> str | None:
 def has_current_first_offset(pod: PodView, binding: TopicBinding) -> bool:
     """Return True if the pod's warning `BeginningLost` counts. An older pod also warns of an accepted loss."""
     return (pod.topic_id, pod.first_offset) == (binding.id, binding.first_offset or 0)
+
+
+def list_ending_pods(pods: Sequence[JsonObject], *, topic_id: str, now: datetime) -> tuple[str, ...]:
+    """Return the terminating pods of a topic that may still serve."""
+    ending = (pod for pod in pods if _is_terminating(pod) and may_serve(pod, now=now))
+    of_topic = (pod for pod in ending if read_variables(pod).get(names.ENV_TOPIC_ID) == topic_id)
+    return tuple(str(get_object(pod, "metadata")["name"]) for pod in of_topic)
 
 
 def view_pods(pods: Sequence[JsonObject], *, deployment_name: str) -> tuple[PodView, ...]:
@@ -272,6 +281,7 @@ def _view_pod(pod: JsonObject) -> PodView:
         is_unschedulable=get_object(conditions, "PodScheduled").get("reason") == "Unschedulable",
         refuses_settings=_refuses_settings(replica),
         encryption=read_encryption(pod),
+        image=str(_find_replica_container(pod).get("image", "")),
     )
 
 
@@ -291,12 +301,13 @@ def _measure_launch(replica: JsonObject, created: datetime | None) -> float:
     return max(0.0, (started - created).total_seconds())  # the node has another clock than the API server
 
 
+def _find_replica_container(pod: JsonObject) -> JsonObject:
+    return next((each for each in get_objects(pod, "spec", "containers") if each.get("name") == names.CONTAINER), {})
+
+
 def _read_memory_limit(pod: JsonObject) -> str | None:
-    for container in get_objects(pod, "spec", "containers"):
-        limit = get_object(container, "resources", "limits").get("memory")
-        if container.get("name") == names.CONTAINER and limit is not None:
-            return str(limit)
-    return None
+    limit = get_object(_find_replica_container(pod), "resources", "limits").get("memory")
+    return None if limit is None else str(limit)
 
 
 def _describe_problem(spec: JsonObject, conditions: Mapping[str, JsonObject], containers: Sequence[JsonObject]) -> str:

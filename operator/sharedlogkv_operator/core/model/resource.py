@@ -14,6 +14,7 @@ from typing import Annotated, Final, Literal, Self, TypeVar
 import msgspec
 from msgspec import inspect, structs
 
+from sharedlogkv.api.topic_move import MoveStatus
 from sharedlogkv.inputs.addresses import parse_origin
 from sharedlogkv.inputs.typed import parse_size, parse_word
 from sharedlogkv.kafka.topic_settings import MIN_COMPACTION_LAG
@@ -79,6 +80,13 @@ class DriftPolicy(Enum):
     WARN = "Warn"
 
 
+class LossPolicy(Enum):
+    """Policy for a topic that is lost while replicas have its data."""
+
+    WAIT = "Wait"
+    RESCUE = "Rescue"
+
+
 class ScalingMode(Enum):
     """Source of the replica count."""
 
@@ -121,6 +129,8 @@ class TopicSpec(ApiStruct, frozen=True):
     name: str = ""  # `parse_resource` fills in "<namespace>.<name>"
     config: Mapping[str, str] = {}  # `parse_resource` adds the setting for `spec.history`
     declared_config: Mapping[str, str] = {}
+    move_from: str | None = None
+    on_loss: LossPolicy = LossPolicy.WAIT
 
     @property
     def is_reclaimed(self) -> bool:
@@ -444,7 +454,9 @@ class TopicBinding(ApiStruct, frozen=True):
     pending_skip: int | None = None
     lost_revision: int | None = None
     last_copy: LastCopy | None = None
-    rescued: bool = False  # True if a rescue fills or has filled the topic
+    rescued: bool = False  # True if a move or a rescue fills or has filled the topic
+    cluster_id: str | None = None
+    former_servers: str | None = None  # the Kafka that the store has left last
 
     @property
     def is_created(self) -> bool:
@@ -536,8 +548,9 @@ class Resource(PartialResource):
         binding: the topic that the resource is bound to; None if it is not bound yet.
         deprecations: advice for each deprecated field or value in the stored spec.
         ignored: the fields that have no effect.
-        next_topic_name: the stored `topic.name` if it is not the bound topic, as during a rescue. `spec` always names
+        next_topic_name: the stored `topic.name` if it is not the bound topic, as during a move. `spec` always names
             the bound topic, so no step acts on the other one by mistake.
+        is_kafka_outdated: True if the stored `kafka` is not the bound one any more. `spec` then has the pods' Kafka.
         grown_memory: the memory limit in `spec.resources` if the operator has put it there; see `core.memory`.
         encryption: the encryption that is in force; None for a plain topic. See `core.topic.encryption`.
     """
@@ -547,8 +560,32 @@ class Resource(PartialResource):
     deprecations: tuple[str, ...] = ()
     ignored: IgnoredFields = IgnoredFields()
     next_topic_name: str | None = None
+    is_kafka_outdated: bool = False
     grown_memory: str | None = None
     encryption: EncryptionStatus | None = None
+
+    @property
+    def move(self) -> MoveStatus | None:
+        """`status.move`: the latest move; None if there was none."""
+        stored = self.status.get("move")
+        return None if stored is None else _convert(stored, MoveStatus, path="status.move")
+
+    @property
+    def is_moving(self) -> bool:
+        """True from the beginning of a move until it has bound the new topic, or is cancelled."""
+        move = self.move
+        return move is not None and self.binding is not None and move.is_leaving(self.binding.id)
+
+    def bind(self, binding: TopicBinding) -> Self:
+        """Return the resource with this binding. A rescued topic has skipped revisions, so it needs a leader."""
+        spec, name = self.spec, self.next_topic_name or self.spec.topic.name
+        needs_leader = binding.rescued and spec.write_mode is WriteMode.LEADERLESS
+        spec = structs.replace(
+            spec,
+            topic=structs.replace(spec.topic, name=binding.name),
+            write_mode=WriteMode.LEADER if needs_leader else spec.write_mode,
+        )
+        return replace(self, spec=spec, binding=binding, next_topic_name=None if name == binding.name else name)
 
     @property
     def encryption_secret_names(self) -> set[str]:
@@ -601,14 +638,14 @@ def parse_resource(raw: JsonObject) -> Resource:
     partial = parse_partial_resource(raw)
     identity, spec = partial.identity, _convert(normalize(raw.get("spec"), FORMS), Spec, path="spec")
     binding, name = _parse_binding(partial), spec.topic.name or f"{identity.namespace}.{identity.name}"
-    topic = structs.replace(spec.topic, name=name if binding is None else binding.name)
+    topic = structs.replace(spec.topic, name=name)
     if (seconds := spec.history.retention_seconds) is not None:
         topic = structs.replace(topic, config={**topic.config, MIN_COMPACTION_LAG: str(round(seconds * 1000))})
     spec = structs.replace(spec, topic=topic, replicas=0 if spec.suspend else spec.replicas)
     stored = partial.status.get("encryption")
     encryption = None if stored is None else _convert(stored, EncryptionStatus, path="status.encryption")
-    next_name = None if name == topic.name else name
-    return Resource(raw, identity, spec, binding, next_topic_name=next_name, encryption=encryption)
+    resource = Resource(raw, identity, spec, None, encryption=encryption)
+    return resource if binding is None else resource.bind(binding)
 
 
 def _parse_binding(resource: PartialResource) -> TopicBinding | None:

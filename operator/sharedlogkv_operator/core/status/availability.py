@@ -41,10 +41,10 @@ def judge_availability(outcome: Outcome, topic: Finding, previous: Previous) -> 
 
 def _find_store_outage(outcome: Outcome, replicas: Replicas, topic: Finding, previous: Previous) -> Finding | None:
     """Return an outage that `find_outage` leaves out, because `Ready` reports it with more detail."""
-    if replicas.deployment.ready == 0:
+    if replicas.deployment.ready == 0 and not (replicas.has_second_pods and replicas.ready):
         no_replica = Finding(Reason.REPLICAS_NOT_READY, f"no replica serves{describe_troubles(replicas)}")
         return no_replica if replicas.wanted else SUSPENDED
-    if topic.reason is Reason.TOPIC_OWNED_ELSEWHERE:
+    if topic.reason in (Reason.TOPIC_OWNED_ELSEWHERE, Reason.TOPIC_LEFT):
         return topic
     if outcome.client_problem is not None:
         return outcome.client_problem
@@ -84,7 +84,7 @@ def _find_outage_before_election(replicas: Replicas) -> Finding | None:
         if warning.reason in (Reason.TOPIC_LOST, Reason.WRITES_REFUSED):
             return Finding(warning.reason, str(warning))
     if takes_writes and replicas.are_writes_stopped:
-        message = "a rescue has stopped the writes; finish or cancel it with `kubectl slkv rescue`"
+        message = "the writes are stopped while the store moves to another topic; see Ready"
         return Finding(Reason.WRITES_STOPPED, message)
     if replicas.log_unavailable_seconds >= OUTAGE_GRACE_SECONDS and judge_leader(replicas).status is not TRUE:
         effect = "writes fail, and reads may return old values" if takes_writes else "only eventual reads work"

@@ -39,6 +39,7 @@ from sharedlogkv_operator.core.model.conditions import (
 )
 from sharedlogkv_operator.core.model.outcome import Outcome, Replicas
 from sharedlogkv_operator.core.model.resource import PartialResource, Resource
+from sharedlogkv_operator.core.move.report import describe_move
 from sharedlogkv_operator.core.status.availability import SUSPENDED, find_outage, judge_availability
 from sharedlogkv_operator.core.status.faults import mark_fault
 from sharedlogkv_operator.core.status.fullness import NEARLY_FULL
@@ -92,14 +93,14 @@ def _last_copy(resource: PartialResource, outcome: Outcome, previous: Previous) 
         return previous.valid("LastCopy")
     if (last_copy := outcome.binding.last_copy) is None:
         return None
-    return describe_last_copy(resource, last_copy, is_paused=outcome.pause is not None).to_condition("LastCopy", TRUE)
+    return describe_last_copy(resource, last_copy, outcome).to_condition("LastCopy", TRUE)
 
 
 def _add_next_step(
     resource: PartialResource, outcome: Outcome, ready: Condition, last_copy: Condition | None
 ) -> Condition:
-    """Return `Ready` of a store that is being rescued, or has held pods. Such a store does not follow its spec."""
-    if isinstance(resource, Resource) and (rescue := describe_rescue(resource, outcome)) is not None:
+    """Return `Ready` of a store that moves, or has held pods. Such a store does not follow its spec."""
+    if isinstance(resource, Resource) and (rescue := _describe_move(resource, outcome, ready)) is not None:
         troubles = describe_troubles(outcome.replicas) if outcome.replicas else ""
         problem = f". Also: {outcome.problem.message}" if outcome.problem else ""
         return Condition("Ready", FALSE, rescue.reason.value, rescue.message + troubles + problem)
@@ -111,6 +112,12 @@ def _add_next_step(
     if ready.status is TRUE or (ready.status is FALSE and Reason(ready.reason) in _POD_CHANGES):
         return replace(last_copy, type="Ready", status=FALSE)
     return ready
+
+
+def _describe_move(resource: Resource, outcome: Outcome, ready: Condition) -> Finding | None:
+    """Return the state of a move or a rescue in place. Once the new topic is bound, its own problems come first."""
+    has_problem = Reason(ready.reason) in STALLED and not resource.is_moving and resource.next_topic_name is None
+    return describe_rescue(resource, outcome) or (None if has_problem else describe_move(resource))
 
 
 def _backed_up(resource: PartialResource, outcome: Outcome, previous: Previous) -> Iterator[Condition]:

@@ -17,6 +17,8 @@ def judge_leader(replicas: Replicas | None) -> Condition:
     def condition(status: ConditionStatus, reason: Reason, message: str) -> Condition:
         return Condition("LeaderElected", status, reason.value, message)
 
+    if replicas and replicas.successor:
+        return condition(FALSE, Reason.MOVING, f"the store has left for {replicas.successor}")
     if replicas and replicas.topic_owner and replicas.topic_owner.refusal:
         return condition(FALSE, Reason.TOPIC_OWNED_ELSEWHERE, replicas.topic_owner.refusal)
     leadership = replicas.leadership if replicas else None

@@ -13,6 +13,7 @@ from sharedlogkv_operator.core.model.conditions import (
 )
 from sharedlogkv_operator.core.model.outcome import Outcome, Replicas
 from sharedlogkv_operator.core.model.resource import AccessMode, PartialResource, Resource
+from sharedlogkv_operator.core.move.report import describe_outdated_manifest
 from sharedlogkv_operator.core.status.ignored_fields import describe_ignored_fields
 from sharedlogkv_operator.core.status.previous import Previous
 
@@ -50,6 +51,8 @@ def _spec_notices(resource: PartialResource, replicas: Replicas | None) -> Itera
         yield Finding(Reason.ACCESS_OPEN, message).to_condition("Open", TRUE)
     if resource.deprecations:
         yield Finding(Reason.DEPRECATED_FIELDS, "; ".join(resource.deprecations)).to_condition("Deprecated", TRUE)
+    if outdated := describe_outdated_manifest(resource):
+        yield outdated.to_condition("ManifestOutdated", TRUE)
     if ignored := describe_ignored_fields(resource.ignored):
         yield ignored.to_condition("FieldsIgnored", TRUE)
     if warning := describe_oversize(resource.spec, replicas.pods if replicas else ()):

@@ -47,6 +47,7 @@ KEPT_FIELDS: Final = (
     "backup",
     "restore",
     "rescue",
+    "move",
     "tls",
     "memory",
 )

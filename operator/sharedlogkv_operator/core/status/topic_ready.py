@@ -41,7 +41,11 @@ def _add_replica_reports(outcome: Outcome) -> Finding:
         advice = f"another program than the leader wrote {records} to it; keep other producers out with Kafka's ACLs"
         topic = Finding(Reason.FOREIGN_RECORDS, f"{topic.message}; {advice}")
     refusal = replicas.topic_owner.refusal if replicas.topic_owner else None
-    if refusal is not None and topic.reason in TOPIC_USABLE | NOT_OBSERVED:
+    if (successor := replicas.successor) is not None:
+        if not outcome.is_moving and outcome.binding is not None:
+            fields = f"topic.name and kafka to that topic, and topic.moveFrom to {outcome.binding.id}"
+            topic = Finding(Reason.TOPIC_LEFT, f"the store has left this topic for {successor}; set {fields}")
+    elif refusal is not None and topic.reason in TOPIC_USABLE | NOT_OBSERVED:
         topic = Finding(Reason.TOPIC_OWNED_ELSEWHERE, refusal)
     messages = {warning.reason: str(warning) for warning in replicas.warnings}
     if outcome.pending_skip is not None:

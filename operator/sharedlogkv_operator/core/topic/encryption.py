@@ -98,7 +98,12 @@ def parse_key_secret(name: str, entries: Mapping[str, bytes]) -> KeySecret:
 
 def reset_encryption(resource: Resource) -> Resource:
     """Return the resource with the spec's encryption in force, for a newly bound topic."""
-    return replace(resource, encryption=_to_status(resource.spec.encryption))
+    return take_encryption(resource, resource.spec.encryption)
+
+
+def take_encryption(resource: Resource, settings: EncryptionSpec | None) -> Resource:
+    """Return the resource with these settings in force, for a newly bound topic."""
+    return replace(resource, encryption=_to_status(settings))
 
 
 def recover_encryption(resource: Resource, replicas: Replicas | None) -> Resource:
@@ -130,7 +135,7 @@ def find_key_obstacle(resource: Resource, replicas: Replicas | None, secrets: Ma
     if (wanted := resource.spec.encryption) is None:
         return _PRUNED if _is_pruned(resource) else None
     if replicas is not None and replicas.lacks_encryption:
-        return f"the replicas' image is too old for spec.encryption. Cancel the rescue, and {_UPGRADE}"
+        return f"the replicas' image is too old for spec.encryption. Take the change back, and {_UPGRADE}"
     return secrets[wanted.secret_name].find_problem(wanted.key)
 
 
@@ -283,10 +288,11 @@ def _describe_encrypted_store(resource: Resource, replicas: Replicas | None) -> 
 
 def _advise_move(resource: Resource) -> str:
     if resource.spec.write_mode is WriteMode.READ_ONLY:
-        return "Only the store that writes the topic can change this, with kubectl slkv rescue"
+        return "Only the store that writes the topic can change this, with topic.moveFrom"
     resume = "resume it and " if resource.spec.suspend else ""
     kind = "a plain" if resource.spec.encryption is None else "an encrypted"
-    return f"To move the store to {kind} topic, {resume}run: {format_rescue_command(resource.identity)}"
+    field = f"set topic.moveFrom to {resource.binding.id}, or " if resource.binding else ""
+    return f"To move the store to {kind} topic, {resume}{field}run: {format_rescue_command(resource.identity)}"
 
 
 def _is_reported(reason: Reason, replicas: Replicas | None) -> bool:

@@ -13,6 +13,7 @@ from sharedlogkv_operator.core.children.inherited_metadata import inherit_in_new
 from sharedlogkv_operator.core.children.manifests import Manifest
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
 from sharedlogkv_operator.core.model.conditions import format_time
+from sharedlogkv_operator.core.model.events import EventReason
 from sharedlogkv_operator.core.model.outcome import Event
 from sharedlogkv_operator.core.model.resource import Identity, Resource
 
@@ -70,4 +71,4 @@ def build_kept_event(identity: Identity, *, deletion_time: datetime) -> Event:
         f"{format_time(deletion_time + KEEP_TIME)}. To get the store back, apply its manifest again. To accept the "
         f"loss, run: kubectl delete secret {name_keeper(identity.name)} -n {identity.namespace}"
     )
-    return Event(True, "LastCopyKept", text)
+    return Event(True, EventReason.LAST_COPY_KEPT.value, text)

@@ -75,14 +75,19 @@ def describe_damage(binding: TopicBinding) -> Finding | None:
     )
 
 
-def describe_last_copy(resource: Resource, last_copy: LastCopy, *, is_paused: bool) -> Finding:
+def describe_last_copy(resource: Resource, last_copy: LastCopy, outcome: Outcome) -> Finding:
     """Return the condition `LastCopy`, which ends with the next command."""
-    guard = "is paused, and does not guard them" if is_paused else "holds back rollouts, scaling and evictions"
+    guard = "holds back rollouts, scaling and evictions"
+    if outcome.pause is not None:
+        guard = "is paused, and does not guard them"
+    elif outcome.eviction_problem is not None:
+        guard = f"holds back rollouts and scaling, but can't prevent evictions ({outcome.eviction_problem.message})"
     backup = "" if last_copy.backup_job is None else f" It has started the backup Job {last_copy.backup_job}."
     identity = resource.identity
-    command = format_rescue_command(identity)
+    field = f"set topic.moveFrom to {outcome.binding.id}, or " if outcome.binding and not outcome.is_moving else ""
+    command = f"{field}run: {format_rescue_command(identity)}"
     if resource.spec.write_mode is WriteMode.READ_ONLY:
-        command = f"kubectl slkv backup {identity.name} FILE --consistency eventual -n {identity.namespace}"
+        command = f"run: kubectl slkv backup {identity.name} FILE --consistency eventual -n {identity.namespace}"
     cause, copy, remedy = parse_cause(last_copy), "some data", "To save the data,"
     if cause is Reason.ENCRYPTION_KEY_MISSING:
         copy = "an encryption key"
@@ -90,7 +95,7 @@ def describe_last_copy(resource: Resource, last_copy: LastCopy, *, is_paused: bo
     return Finding(
         cause,
         f"{', '.join(last_copy.pods) or 'the pods'} may have the only copy of {copy}. Do not restart the pods. The "
-        f"operator {guard}.{backup} {remedy} run: {command}",
+        f"operator {guard}.{backup} {remedy} {command}",
     )
 
 

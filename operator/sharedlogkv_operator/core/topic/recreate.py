@@ -1,13 +1,16 @@
 """Decides when all old pods must stop before a new pod starts. The Deployment then has the strategy Recreate.
 
 - The store has another topic. The old pods are still Ready, so a rolling update would serve two stores at one address.
+  After a move, the second Deployment serves meanwhile.
 - A person has accepted a lost beginning, and a new pod stays unready beside old pods that have more keys.
 """
 
 from typing import Final
 
 from sharedlogkv.api import names
+from sharedlogkv.api.topic_move import MoveStatus, Step
 from sharedlogkv_operator.core.children.manifests import Manifest
+from sharedlogkv_operator.core.children.second_deployment import AT_ONCE
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.model.outcome import Replicas
 from sharedlogkv_operator.core.model.pods import has_current_first_offset, read_template_variables, view_deployment
@@ -31,11 +34,14 @@ def is_rollout_blocked(binding: TopicBinding | None, replicas: Replicas | None) 
     return is_waiting and len(new) < len(replicas.pods)
 
 
-def choose_strategy(manifest: Manifest, live: JsonObject | None, *, topic_id: str, is_blocked: bool) -> Manifest:
-    """Return the Deployment's manifest, with the strategy Recreate if old pods must stop first."""
-    if live is None or not (is_blocked or has_other_topic(live, topic_id) or _is_recreating(live)):
+def choose_strategy(
+    manifest: Manifest, live: JsonObject | None, *, topic_id: str, is_blocked: bool, move: MoveStatus | None = None
+) -> Manifest:
+    """Return the Deployment's manifest, with another strategy if old pods must stop first."""
+    has_moved = move is not None and (move.step, move.topic_id) == (Step.REPLACING, topic_id)
+    if live is None or not (has_moved or is_blocked or has_other_topic(live, topic_id) or _is_recreating(live)):
         return manifest
-    return {**manifest, "spec": {**get_object(manifest, "spec"), "strategy": RECREATE}}
+    return {**manifest, "spec": {**get_object(manifest, "spec"), "strategy": AT_ONCE if has_moved else RECREATE}}
 
 
 def _is_recreating(deployment: JsonObject) -> bool:

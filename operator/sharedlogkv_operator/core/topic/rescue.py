@@ -1,4 +1,4 @@
-"""Decides the operator's part of a rescue, which moves a store to a new topic (ADR 42).
+"""Decides the operator's part of a rescue in place, which needs no room for more pods (ADR 42).
 
 | state | begins when | the operator | the plugin |
 |---|---|---|---|
@@ -57,7 +57,7 @@ def find_move_obstacle(resource: Resource) -> str | None:
     if request is not None and request.key != key:
         change = f"from {request.key or 'none'} to {key or 'none'}"
         return f"spec.encryption has changed {change} since the rescue's plan; has a tool reverted it?"
-    if resource.spec.write_mode is not WriteMode.LEADER:
+    if resource.spec.write_mode is WriteMode.READ_ONLY:
         return "a restore needs writeMode Leader"
     return "spec.suspend is true, so no replica could take the data" if resource.spec.suspend else None
 
@@ -98,10 +98,7 @@ def describe_rescue(resource: Resource, outcome: Outcome) -> Finding | None:
     """Return the next step of an unfinished rescue; None if there is none."""
     status, command = choose_rescue_status(resource, outcome), format_rescue_command(resource.identity)
     if status is None:
-        if resource.next_topic_name is None:
-            return None
-        text = f"topic.name is {resource.next_topic_name}, but no rescue runs; set it to {resource.spec.topic.name}"
-        return Finding(Reason.SPEC_INVALID, text)
+        return None
     if status.state is RescueState.RESTORING:
         text = f"clients are refused until the saved data is restored into topic {resource.spec.topic.name}"
     elif status.problem is not None:

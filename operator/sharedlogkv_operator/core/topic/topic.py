@@ -39,7 +39,8 @@ from sharedlogkv.kafka.topic_settings import (
     parse_number,
 )
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.children.adoption import is_owned_or_adoptable, names_topic
+from sharedlogkv_operator.core.children.adoption import is_owned_or_adoptable
+from sharedlogkv_operator.core.children.manifests import parse_log_url
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
 from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.pods import read_first_offset, read_number, read_template_variables
@@ -151,8 +152,9 @@ def recover_binding(resource: Resource, deployment: JsonObject) -> TopicBinding 
     A restored Deployment counts too. The Deployment does not record the topic's origin, so the topic counts as adopted
     and is never deleted.
     """
-    name, topic_id = resource.spec.topic.name, read_template_variables(deployment).get(names.ENV_TOPIC_ID)
-    if topic_id is None or not names_topic(deployment, name):
+    variables, topic = read_template_variables(deployment), resource.spec.topic
+    topic_id, (_, name) = variables.get(names.ENV_TOPIC_ID), parse_log_url(variables) or ("", "")
+    if topic_id is None or (name != topic.name and topic_id != topic.move_from):
         return None
     has_owner = bool(get_objects(deployment, "metadata", "ownerReferences"))
     if has_owner and not is_owned_or_adoptable(deployment, resource):

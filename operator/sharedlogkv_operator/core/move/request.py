@@ -1,0 +1,162 @@
+"""Decides whether a store moves, and to which topic.
+
+| request | the store moves if |
+|---|---|
+| `topic.moveFrom` names the bound topic | the spec has another place or encryption, or the topic has lost data |
+| `topic.onLoss` is Rescue | the topic is lost |
+| the resource was created again over kept pods | the topic has lost data |
+
+The last two are *unasked*: no person has looked at the loss. They accept no risk, and never leave the bound Kafka.
+"""
+
+import re
+from datetime import datetime, timedelta
+from typing import Final, NamedTuple
+
+from msgspec import structs
+
+from sharedlogkv.api.reasons import Reason
+from sharedlogkv.api.topic_move import MoveStatus, Step
+from sharedlogkv_operator.core import constants
+from sharedlogkv_operator.core.errors import MoveBlocked
+from sharedlogkv_operator.core.model.outcome import Replicas
+from sharedlogkv_operator.core.model.resource import LossPolicy, Resource, WriteMode
+from sharedlogkv_operator.core.topic.last_copy import parse_cause
+from sharedlogkv_operator.core.topic.rescue import is_hold_requested
+
+UNASKED_LIMIT: Final = 3
+UNASKED_PERIOD: Final = timedelta(days=1)
+"""Within this time, the operator creates at most `UNASKED_LIMIT` topics unasked for one store."""
+
+FIRST_RETRY_SECONDS: Final = 5
+LONGEST_RETRY_SECONDS: Final = 3600
+"""Each attempt stops the writes, so the pause between failed attempts grows fourfold up to this limit."""
+
+_TOPIC_CHARACTERS: Final = 249
+
+
+class MoveRequest(NamedTuple):
+    """A request to move.
+
+    Attributes:
+        topic: the name of the new topic.
+        spare_topic: its name if `topic` turns out to be the bound topic; None if the store then need not move.
+        is_asked: True if `topic.moveFrom` has made the request.
+        is_kept: True if the resource was created again over its pods.
+    """
+
+    topic: str
+    spare_topic: str | None
+    is_asked: bool
+    is_kept: bool
+
+
+def may_move(resource: Resource) -> bool:
+    """Return True if a pass might begin or continue a move."""
+    binding = resource.binding
+    has_cause = binding is not None and (resource.spec.topic.move_from == binding.id or bool(binding.last_copy))
+    return has_cause or resource.is_moving
+
+
+def find_request(resource: Resource, replicas: Replicas, *, bound_servers: str, is_kept: bool) -> MoveRequest | None:
+    """Return the request of a bound store; None if it stays. `bound_servers` are the brokers that its pods use."""
+    binding, topic = resource.binding, resource.spec.topic
+    assert binding is not None, "only a bound store has replicas"
+    if is_hold_requested(resource) or _accepts_loss(resource):
+        return None
+    cause = parse_cause(binding.last_copy) if binding.last_copy else Reason.LOSS_SUSPECTED
+    is_lost = cause is Reason.TOPIC_LOST and not replicas.is_log_followed
+    is_damaged = cause not in (Reason.TOPIC_LOST, Reason.LOSS_SUSPECTED)
+    if topic.move_from != binding.id:
+        is_due = (is_lost and topic.on_loss is LossPolicy.RESCUE) or (is_kept and (is_lost or is_damaged))
+        spare = _name_next_topic(binding.name) if is_damaged else None
+        return MoveRequest(binding.name, spare, is_asked=False, is_kept=is_kept) if is_due else None
+    name = resource.next_topic_name or binding.name
+    spare = _name_next_topic(name) if is_damaged or _changes_encryption(resource) else None
+    has_other_place = (resource.spec.kafka.bootstrap_servers, name) != (bound_servers, binding.name)
+    return MoveRequest(name, spare, is_asked=True, is_kept=is_kept) if has_other_place or spare or is_lost else None
+
+
+def is_requested(move: MoveStatus, resource: Resource, request: MoveRequest | None) -> bool:
+    """Return True if the request is for the topic of this move."""
+    is_same_kafka = move.bootstrap_servers == resource.spec.kafka.bootstrap_servers
+    return request is not None and is_same_kafka and move.topic in (request.topic, request.spare_topic)
+
+
+def draft_move(resource: Resource, topic: str) -> MoveStatus:
+    """Return a move that has not begun. It may use the topic of the last move if that was cancelled."""
+    assert resource.binding is not None
+    last, servers = resource.move, resource.spec.kafka.bootstrap_servers
+    move = MoveStatus(step=Step.PREPARING, from_topic_id=resource.binding.id, topic=topic, bootstrap_servers=servers)
+    if last is None:
+        return move
+    if (last.from_topic_id, last.topic, last.bootstrap_servers) == (move.from_topic_id, topic, servers):
+        return structs.replace(last, step=Step.PREPARING)
+    return structs.replace(move, unasked_times=last.unasked_times)
+
+
+def require_movable(resource: Resource, request: MoveRequest, *, bound_servers: str) -> None:
+    """Raise `MoveBlocked` if the spec forbids the move."""
+    spec = resource.spec
+    if spec.write_mode is WriteMode.READ_ONLY:
+        raise MoveBlocked("a ReadOnly store writes no topic, so it can't fill a new one")
+    if spec.suspend:
+        raise MoveBlocked("spec.suspend is true, so no replica has the data; resume the store")
+    if not request.is_asked and spec.kafka.bootstrap_servers != bound_servers:
+        raise MoveBlocked(f"kafka.bootstrapServers has changed from {bound_servers}")
+    if not request.is_asked and resource.encryption is not None and spec.encryption is None:
+        raise MoveBlocked("the topic is encrypted, but a new topic would be plain without spec.encryption")
+
+
+def require_bound_cluster(resource: Resource, request: MoveRequest, cluster_id: str | None) -> None:
+    """Raise `MoveBlocked` if an unasked rescue might fork the store, because another Kafka has taken the address."""
+    bound_id = resource.binding and resource.binding.cluster_id
+    is_same = cluster_id == bound_id if bound_id else request.is_kept  # A kept store has lost its status.
+    if not (request.is_asked or is_same):
+        raise MoveBlocked(f"the Kafka cluster has the id {cluster_id}, but the topic was in {bound_id}")
+
+
+def count_unasked_topic(move: MoveStatus, request: MoveRequest, *, now: datetime) -> list[datetime]:
+    """Return the times of the recent unasked topics, with a new one. Raises `MoveBlocked` at the limit."""
+    if request.is_asked:
+        return []
+    recent = [time for time in move.unasked_times if now - time < UNASKED_PERIOD]
+    if len(recent) >= UNASKED_LIMIT:
+        raise MoveBlocked(f"the store was rescued {len(recent)} times within a day; find out what deletes its topic")
+    return [*recent, now.replace(microsecond=0)]
+
+
+def count_failure(move: MoveStatus, *, generation: int, now: datetime) -> MoveStatus:
+    """Return the move with one more failed attempt for this generation of the spec."""
+    failures = move.failures + 1 if move.failed_generation == generation else 1
+    time = now.replace(microsecond=0)
+    return structs.replace(move, failures=failures, failure_time=time, failed_generation=generation)
+
+
+def is_backing_off(move: MoveStatus, *, generation: int, now: datetime) -> bool:
+    """Return True if it is too early for another attempt. A change of the spec ends the wait."""
+    if move.failure_time is None or move.failed_generation != generation:
+        return False
+    seconds = min(FIRST_RETRY_SECONDS << 2 * (move.failures - 1), LONGEST_RETRY_SECONDS)
+    return now < move.failure_time + timedelta(seconds=seconds)
+
+
+def _accepts_loss(resource: Resource) -> bool:
+    """Return True if a person has chosen another way out of the loss."""
+    annotations = {constants.ACCEPT_LOSS_ANNOTATION, constants.TAKE_OVER_ANNOTATION}
+    return resource.spec.topic.allow_data_loss and not annotations.isdisjoint(resource.annotations)
+
+
+def _changes_encryption(resource: Resource) -> bool:
+    """Return True if the bound topic is not encrypted as a new one would be: with the spec's key alone."""
+    wanted, current = resource.spec.encryption, resource.encryption
+    if wanted is None or current is None:
+        return (wanted is None) != (current is None)
+    return {current.key, *(key.name for key in current.needed_keys)} != {wanted.key}
+
+
+def _name_next_topic(topic: str) -> str:
+    """Return a name with the same prefix, so that ACLs and the operator's rules for tenants still fit."""
+    earlier = re.fullmatch(r"(.+)-rescued-([0-9]+)", topic)
+    stem, suffix = (earlier[1], f"-rescued-{int(earlier[2]) + 1}") if earlier else (topic, "-rescued-1")
+    return stem[: _TOPIC_CHARACTERS - len(suffix)] + suffix

@@ -1,0 +1,10 @@
+"""Carries out the move of a store to another topic. `core/move` has the rules and the invariants.
+
+| module | does |
+|---|---|
+| `step` | joins a move to the pass, and cleans up after it |
+| `making` | all before the switch: the new topic and its pods, the copy, and a cancellation |
+| `opening` | all after it, until the new topic is bound |
+| `run` | the state and the actions that both share |
+| `pages` | the transfer of the data |
+"""
