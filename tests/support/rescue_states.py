@@ -1,10 +1,13 @@
 """Resources, replicas and files, as `kubectl slkv rescue` sees them."""
 
+from types import SimpleNamespace
+
 from sharedlogkv.api.names import RESCUE_ANNOTATION
 from sharedlogkv.api.rescue import RescueRequest
 from sharedlogkv.cli.backup.header import Header
+from sharedlogkv.cli.plugin.rescue.encryption import STAYS_PLAIN
 from sharedlogkv.cli.plugin.rescue.observation import Observation
-from sharedlogkv.cli.plugin.rescue.plan import RescueFile
+from sharedlogkv.cli.plugin.rescue.plan import RescueFile, build_plan, needs_rescue
 from sharedlogkv.cli.plugin.rescue.progress import Progress, describe_content
 from tests.support.operator.statuses import parse_replica_status
 
@@ -24,13 +27,13 @@ def build_progress(request=None, *, name="shop.orders", reason="Verified", has_s
     }
     if has_switched:
         status |= {"topic": {"id": "new", "name": "shop.next"}, "rescue": {"topicId": "old", "state": "Restoring"}}
-    spec = {"kafka": {"bootstrapServers": "old:9092"}, "writeMode": "Leader", **spec}
+    spec = {"kafka": {"bootstrapServers": "old:9092"}, "topic": {}, "writeMode": "Leader", **spec}
     return Progress({"metadata": metadata, "spec": spec, "status": status})
 
 
 def replica(revision=7, *, position=0, complete=True, lost=False, detached=False, unavailable_seconds=0, **members):
     document = {
-        "features": ["rescue", "encryption"],
+        "features": ["rescue", "encryption", "move"],
         "writeMode": "Leader",
         "ready": True,
         "reason": "Serving",
@@ -42,6 +45,14 @@ def replica(revision=7, *, position=0, complete=True, lost=False, detached=False
         "restore": {"state": "None"},
     }
     return parse_replica_status(document | members)
+
+
+def plan(progress, seen, changes=None, file=NEW_FILE, encryption=STAYS_PLAIN, *, is_in_place=True):
+    """Return the plan, or None if the store needs no rescue."""
+    if not needs_rescue(progress, seen, changes or {}, encryption):
+        return None
+    arguments = SimpleNamespace(changes=changes or {}, allow_data_loss=False)
+    return build_plan(progress, seen, arguments, file, encryption, is_in_place=is_in_place)
 
 
 def observe(*statuses, **silent):

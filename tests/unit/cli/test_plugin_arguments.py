@@ -1,5 +1,6 @@
 """`kubectl slkv` names each argument that it does not use, and goes on."""
 
+import asyncio
 import json
 import re
 
@@ -7,6 +8,7 @@ import pytest
 
 from sharedlogkv.cli.__main__ import run
 from sharedlogkv.cli.arguments import parse_arguments
+from sharedlogkv.cli.plugin.kubectl import Kubectl
 from sharedlogkv.cli.plugin.rescue.cluster import RescuedStore
 from tests.support.rescue_states import build_progress, observe, replica
 
@@ -79,6 +81,20 @@ def test_a_command_names_the_credentials_that_it_does_not_send(command, given, u
     kubectl("echo forbidden >&2; exit 1")
     assert run([*command.split(), "shop", *(f"{option}=file" for option in given)], {}, is_plugin=True) == 5
     assert list_unused(capfd.readouterr().err) == unused
+
+
+@pytest.mark.parametrize(
+    "write",
+    [
+        lambda program: program.patch("slkv/shop", {}),
+        lambda program: program.create({}),
+        lambda program: program.create_job("job", cron_job="shop"),
+    ],
+)
+def test_each_write_has_a_field_manager_that_flux_keeps(write, kubectl, tmp_path):
+    kubectl(f'echo "$@" > {tmp_path}/words')
+    asyncio.run(write(Kubectl([], 600)))
+    assert "--field-manager=slkv" in (tmp_path / "words").read_text().split()
 
 
 def test_the_list_of_stores_needs_no_credentials(kubectl, capfd):

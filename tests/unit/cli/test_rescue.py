@@ -5,9 +5,8 @@ from dataclasses import replace
 import pytest
 from msgspec import structs
 
-from sharedlogkv.api.rescue import RescueRequest
 from sharedlogkv.cli.arguments import parse_arguments
-from sharedlogkv.cli.backup.age_keys import NO_KEYS
+from sharedlogkv.cli.backup.file_format import open_writer
 from sharedlogkv.cli.backup.header import AccountSummary
 from sharedlogkv.cli.backup.replicas import MapState
 from sharedlogkv.cli.errors import CommandFailed
@@ -15,36 +14,30 @@ from sharedlogkv.cli.plugin.rescue.encryption import STAYS_PLAIN
 from sharedlogkv.cli.plugin.rescue.files import find_file
 from sharedlogkv.cli.plugin.rescue.observation import list_gaps, refuse_risks
 from sharedlogkv.cli.plugin.rescue.patches import apply_patch
-from sharedlogkv.cli.plugin.rescue.plan import (
-    build_plan,
-    needs_rescue,
-    require_restored,
-    require_saved_content,
-)
+from sharedlogkv.cli.plugin.rescue.plan import needs_rescue
 from sharedlogkv.cli.plugin.rescue.progress import Progress
 from sharedlogkv.cli.plugin.rescue.screen import format_plan
-from sharedlogkv.cli.plugin.rescue.switch import Switch
-from tests.support.rescue_states import HEADER, MOVE, NEW_FILE, REQUEST, SAVED, build_progress, observe, replica
+from tests.support.rescue_states import HEADER, MOVE, NEW_FILE, REQUEST, SAVED, build_progress, observe, plan, replica
 
 
-def plan(progress, found, changes=None, file=NEW_FILE):
-    assert needs_rescue(progress, found, changes or {}, STAYS_PLAIN)
-    return build_plan(progress, found, changes or {}, file, STAYS_PLAIN)
-
-
+@pytest.mark.parametrize("is_in_place", [True, False])
 @pytest.mark.parametrize(
     ("progress", "changes", "destination"),
     [
         (build_progress(reason="TopicLost"), {}, "old:9092/shop.orders"),
+        (build_progress(reason="TopicReplaced"), {}, "old:9092/shop.orders"),
         (build_progress(), {}, "old:9092/shop.orders-rescued-1"),
+        (build_progress(topic={"name": "outdated", "moveFrom": "former"}), {}, "old:9092/shop.orders-rescued-1"),
+        (build_progress(topic={"name": "shop.next", "moveFrom": "old"}), {}, "old:9092/shop.next"),
         (build_progress(name="shop.orders-rescued-9"), {}, "old:9092/shop.orders-rescued-10"),
         (build_progress(name="x" * 249), {}, f"old:9092/{'x' * 239}-rescued-1"),
         (build_progress(), MOVE, "old:9092/shop.next"),
         (build_progress(), {"kafka": {"bootstrapServers": "new:9092"}}, "new:9092/shop.orders"),
     ],
 )
-def test_the_new_topic_keeps_the_name_if_it_is_free(progress, changes, destination):
-    assert "/".join(plan(progress, observe(replica(detached=True)), changes).destination) == destination
+def test_the_new_topic_keeps_the_name_if_it_is_free(progress, changes, destination, is_in_place):
+    planned = plan(progress, observe(replica(detached=True)), changes, is_in_place=is_in_place)
+    assert "/".join(planned.destination) == destination
 
 
 @pytest.mark.parametrize("changes", [{}, MOVE])
@@ -101,15 +94,6 @@ def test_a_possible_loss_is_shown_and_needs_its_own_option(found, words):
         (build_progress(), observe(), NEW_FILE, "no running replica has data"),
         (build_progress(), observe(replica(restore={"state": "Running"})), NEW_FILE, "no running replica has data"),
         (build_progress(), observe(replica(unavailable_seconds=9)), NEW_FILE, "an outage"),
-        (build_progress(), observe(replica(lost=True)), SAVED, "not the file of this rescue"),
-        (build_progress(RescueRequest("old", is_cancelling=True)), observe(replica()), NEW_FILE, "--cancel first"),
-        (build_progress(REQUEST, has_switched=True), observe(), NEW_FILE, "saved as /rescue.slkv.gz"),
-        (
-            build_progress(structs.replace(REQUEST, content="other"), has_switched=True),
-            observe(),
-            SAVED,
-            "the one of other",
-        ),
     ],
 )
 def test_a_rescue_that_cannot_work_is_refused_before_any_change(progress, found, file, words):
@@ -121,16 +105,19 @@ def test_an_interrupted_rescue_keeps_its_changes_and_can_take_them_back():
     before = build_progress(writeMode="Leaderless", kafka={"bootstrapServers": "old:9092", "sasl": {"user": "a"}})
     words = ["rescue", "orders", "--bootstrap-servers=new:9092", '--patch={"kafka":{"sasl":null,"tls":{}}}']
     first = plan(before, observe(replica()), parse_arguments(words, {}, is_plugin=True).changes)
-    spec = apply_patch(before.manifest["spec"], first.changes)
-    assert spec == {"writeMode": "Leader", "kafka": {"bootstrapServers": "new:9092", "tls": {}}}
-    interrupted = build_progress(structs.replace(REQUEST, changes=first.changes, undo=first.undo), **spec)
-    assert plan(interrupted, observe(replica())) == first
-    assert apply_patch(spec, interrupted.undo) == before.manifest["spec"]
+    spec = apply_patch(before.manifest["spec"], first.patch)
+    assert spec == {"writeMode": "Leader", "topic": {}, "kafka": {"bootstrapServers": "new:9092", "tls": {}}}
+    interrupted = build_progress(first.request, **spec)
+    again = plan(interrupted, observe(replica()))
+    assert structs.replace(again.request, run=first.request.run) == first.request
+    assert interrupted.own_spec == before.manifest["spec"]
 
 
 @pytest.mark.parametrize("found", [observe(), observe(replica(6)), observe(replica(complete=False))])
 def test_a_saved_file_is_not_replaced_by_a_worse_replica(found):
     assert plan(build_progress(REQUEST), found, file=SAVED).source == HEADER
+    with pytest.raises(CommandFailed, match="to restore it, add --in-place"):
+        plan(build_progress(REQUEST), found, file=SAVED, is_in_place=False)
 
 
 def test_a_file_that_no_command_has_verified_is_a_risk_without_a_replica():
@@ -147,7 +134,6 @@ def test_the_file_of_a_switched_store_is_verified_also_without_the_annotation():
     assert (again.switches, again.source, again.risks) == (True, HEADER, [])
 
 
-@pytest.mark.asyncio
 @pytest.mark.parametrize(
     ("content", "found", "kept"),
     [
@@ -157,20 +143,9 @@ def test_the_file_of_a_switched_store_is_verified_also_without_the_annotation():
         (REQUEST.content, observe(replica(8)), ""),
     ],
 )
-async def test_a_takeover_keeps_a_verification_unless_a_replica_is_ahead_of_the_file(content, found, kept):
-    progress, written = build_progress(structs.replace(REQUEST, content=content)), []
-
-    class InterruptedStore:
-        async def read_for_update(self):
-            yield progress
-
-        async def write(self, now, request, changes):
-            written.append(request)
-            raise CommandFailed("interrupted")
-
-    with pytest.raises(CommandFailed, match="interrupted"):
-        await Switch(InterruptedStore(), progress, plan(progress, found, file=SAVED), None).run(NO_KEYS)
-    assert [request.content for request in written] == [kept]
+def test_a_takeover_keeps_a_verification_unless_a_replica_is_ahead_of_the_file(content, found, kept):
+    progress = build_progress(structs.replace(REQUEST, content=content))
+    assert plan(progress, found, file=SAVED).request.content == kept
 
 
 def test_after_the_switch_the_same_file_goes_into_the_new_topic_or_into_another_one():
@@ -197,7 +172,13 @@ def test_a_file_with_less_than_the_plan_or_without_the_users_is_a_risk():
 def test_the_file_must_be_a_new_regular_file(tmp_path):
     (tmp_path / "notes").write_text("not a backup")
     assert find_file(build_progress(), str(tmp_path), STAYS_PLAIN).path.startswith(f"{tmp_path}/shop.orders-rescue-")
-    for path, words in [("/dev/null", "no regular file"), ("notes", "not a backup"), ("notes/file", "can't write")]:
+    with (
+        (tmp_path / "backup").open("wb") as file,
+        open_writer(file.write, replace(HEADER, expected_keys=0), ()) as writer,
+    ):
+        writer.finish()
+    refusals = {"/dev/null": "no regular file", "notes": "not a backup", "notes/file": "can't write"}
+    for path, words in (refusals | {"backup": "not the file of this rescue"}).items():
         with pytest.raises(CommandFailed, match=words):
             find_file(build_progress(), str(tmp_path / path), STAYS_PLAIN)
 
@@ -206,16 +187,6 @@ def test_a_write_in_doubt_delays_a_rescue_without_kafka_only_until_it_has_timed_
     cases = [("Stopping", 0), ("Stopping", 59), ("Stopping", 61), ("Accepted", 61)]
     found = observe(*(replica(writes=state, unavailable_seconds=seconds) for state, seconds in cases))
     assert found.list_pods_without(writes="Stopped") == ["a", "b", "d"]
-
-
-def test_only_the_file_that_caused_the_switch_is_restored_or_counts_as_restored():
-    switched = build_progress(REQUEST, has_switched=True)
-    require_saved_content(switched, HEADER)
-    require_restored(SAVED.path, HEADER, backup_revision=7)
-    with pytest.raises(CommandFailed, match="taken this rescue over"):
-        require_saved_content(switched, replace(HEADER, revision=6))
-    with pytest.raises(CommandFailed, match="keep this file"):
-        require_restored(SAVED.path, HEADER, backup_revision=0)
 
 
 def test_a_patch_after_the_switch_is_refused_instead_of_ignored():

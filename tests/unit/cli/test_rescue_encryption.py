@@ -2,22 +2,23 @@
 
 import asyncio
 import base64
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 from msgspec import structs
 
-from sharedlogkv.cli.backup.age_keys import NO_KEYS, AgeKeys, derive_recipient, generate_identity
-from sharedlogkv.cli.backup.file_format import BackupReader, open_writer
+from sharedlogkv.cli.backup.age_keys import NO_KEYS, derive_recipient, generate_identity
+from sharedlogkv.cli.backup.file_format import open_writer
 from sharedlogkv.cli.errors import CommandFailed
 from sharedlogkv.cli.plugin.discovery import StoreResource
 from sharedlogkv.cli.plugin.rescue.cluster import RescuedStore
-from sharedlogkv.cli.plugin.rescue.encryption import STAYS_PLAIN, EncryptionChange, plan_encryption, require_encrypted
+from sharedlogkv.cli.plugin.rescue.encryption import STAYS_PLAIN, EncryptionChange, plan_encryption
 from sharedlogkv.cli.plugin.rescue.file_key import provide_keys, require_stored
-from sharedlogkv.cli.plugin.rescue.files import encrypt_plain_file, find_file, verify_earlier_file
-from sharedlogkv.cli.plugin.rescue.plan import build_plan, needs_rescue
+from sharedlogkv.cli.plugin.rescue.files import find_file, verify_earlier_file
 from sharedlogkv.cli.plugin.rescue.screen import format_plan, list_remaining_steps
 from sharedlogkv.inputs.topic_keys import derive_key_id, parse_key
+from tests.support import rescue_states
 from tests.support.rescue_states import HEADER, NEW_FILE, REQUEST, SAVED, build_progress, observe, replica
 
 A, B = (base64.b64encode(letter * 32) for letter in (b"a", b"b"))
@@ -34,7 +35,7 @@ def build_store(status, key, request=None, **spec):
 
 def plan(progress, entries, file=FILE, seen=HEALTHY):
     change = plan_encryption(progress, seen, {"keys": entries})
-    return build_plan(progress, seen, {}, file, change) if needs_rescue(progress, seen, {}, change) else None
+    return rescue_states.plan(progress, seen, {}, file, change)
 
 
 @pytest.mark.parametrize(
@@ -62,29 +63,16 @@ def test_a_topic_that_needs_only_the_key_of_the_spec_stays(key, entries):
 
 def test_a_key_that_only_the_replicas_have_reported_is_retired():
     seen = observe(replica(encryption={"neededKeys": NEEDS_A["neededKeys"]}))
-    assert plan(build_store(NEEDS_A | {"neededKeys": []}, "b"), {"a": A, "b": B}, seen=seen).retired_keys == ("keys/a",)
-
-
-@pytest.mark.parametrize(
-    ("entries", "seen", "words"),
-    [
-        (None, HEALTHY, "the Secret keys does not exist"),
-        ({"b": B}, HEALTHY, "has no entry 'a'"),
-        ({"a": b"password"}, HEALTHY, "is no key: it has 6 bytes"),
-        ({"a": A}, observe(replica(features=["rescue"])), "upgrade the store"),
-    ],
-)
-def test_there_is_no_plan_if_new_pods_could_not_start(entries, seen, words):
-    with pytest.raises(CommandFailed, match=words):
-        plan(build_store(None, "a"), entries, seen=seen)
+    planned = plan(build_store(NEEDS_A | {"neededKeys": []}, "b"), {"a": A, "b": B}, seen=seen)
+    assert planned.request.retired_keys == ("keys/a",)
 
 
 def test_a_resumed_rescue_remembers_the_remaining_steps_and_never_retires_the_present_key():
     request = structs.replace(REQUEST, plain_topics=("former at old:9092",), retired_keys=("keys/a", "keys/b"))
-    progress = build_store(NEEDS_A, "a", request, has_switched=True, backup={})
-    planned = plan(progress, {"a": A}, FILE._replace(header=HEADER))
-    assert (planned.switches, planned.plain_topics, planned.retired_keys) == (False, request.plain_topics, ("keys/b",))
-    assert "set spec.backup.recipients" in list_remaining_steps(planned)[1]
+    progress = build_store(NEEDS_A, "a", request, has_switched=True)
+    planned = plan(progress, {"a": A}, FILE._replace(header=replace(HEADER, is_encrypted=True)), observe())
+    assert not planned.switches
+    assert (planned.request.plain_topics, planned.request.retired_keys) == (request.plain_topics, ("keys/b",))
 
 
 @pytest.mark.parametrize("status", [None, NEEDS_A])
@@ -93,23 +81,22 @@ def test_a_new_topic_that_is_plain_or_has_lost_its_key_is_left_for_another_one(s
     assert (planned.destination.topic, planned.source) == ("shop.next-rescued-1", HEADER)
 
 
-def test_a_plain_topic_gets_no_data_while_the_spec_has_encryption():
-    require_encrypted(build_store(NEEDS_A, "a"))
-    with pytest.raises(CommandFailed, match="is plain"):
-        require_encrypted(build_store(None, "a"))
+def test_a_plain_file_does_not_carry_the_data_of_an_encrypted_store():
+    with pytest.raises(CommandFailed, match=r"is plain; finish this rescue without spec\.encryption"):
+        plan(build_store(None, "a", REQUEST), {"a": A}, FILE._replace(header=HEADER), observe())
 
 
 @pytest.mark.parametrize("change", [EncryptionChange(was_encrypted=True), EncryptionChange(key="keys/a")])
-def test_the_file_is_encrypted_if_either_topic_is_even_if_an_earlier_command_left_it_plain(tmp_path, change):
-    path, identity, items = tmp_path / "file", generate_identity(), [{"key": "k", "value": "v", "user": "ada"}]
-    keys, progress = AgeKeys((derive_recipient(identity),), (identity,)), build_progress()
-    assert Path(find_file(progress, str(tmp_path), change).path).suffix == ".age"
-    with path.open("wb") as file, open_writer(file.write, HEADER, ()) as writer:
-        writer.add_page("items", items)
+def test_the_file_is_encrypted_if_either_topic_is(tmp_path, change):
+    file = find_file(build_progress(), str(tmp_path), change)
+    assert (Path(file.path).suffix, file.secret) == (".age", "orders-rescue-key")
+
+
+def test_an_earlier_file_needs_its_key(tmp_path):
+    path, header = tmp_path / "file", replace(HEADER, expected_keys=0, is_encrypted=True)
+    progress = build_progress(structs.replace(REQUEST, file=str(path)))
+    with path.open("wb") as file, open_writer(file.write, header, [derive_recipient(generate_identity())]) as writer:
         writer.finish()
-    encrypt_plain_file(find_file(progress, str(path), change), keys)
-    with path.open("rb") as file, BackupReader(file, "file").decrypt([identity]) as reader:
-        assert list(reader.read_pages()) == [("items", items)]
     with pytest.raises(CommandFailed, match=r"orders-rescue-key lacks the key.*new --file"):
         verify_earlier_file(progress, find_file(progress, str(path), STAYS_PLAIN), NO_KEYS)
 
@@ -131,7 +118,7 @@ class OneSecret:
 async def test_two_commands_share_the_key_of_the_file_and_its_loss_prevents_the_switch():
     kubectl, recipient = OneSecret(), derive_recipient(generate_identity())
     progress = build_progress(backup={"recipients": [recipient]})
-    store = RescuedStore(StoreResource(progress.manifest, kubectl), None, None, None)
+    store = RescuedStore(StoreResource(progress.manifest, kubectl), None, None)
     assert (await provide_keys(store, progress, NEW_FILE), kubectl.secret) == (NO_KEYS, None)
     keys, other = await asyncio.gather(*(provide_keys(store, progress, FILE) for _ in range(2)))
     assert (other, keys.recipients) == (keys, (derive_recipient(*keys.identities), recipient))

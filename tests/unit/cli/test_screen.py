@@ -334,6 +334,21 @@ def test_grown_memory_is_shown_with_its_ceiling():
     assert "\nMemory     grown to 1Gi for each replica, at most 2Gi\n" in show(report_on(store))
 
 
+def test_a_running_move_is_shown_and_its_new_pods_do_not_speak_for_the_store():
+    store, standby = build_store(), build_pod("standby")
+    move = {"step": "Copying", "fromTopicId": TOPIC_ID, "topic": "next", "bootstrapServers": "new:9092"}
+    store["spec"]["topic"] = {"name": "next"}
+    store["status"]["topic"]["name"] = "default.settings"
+    store["status"]["move"] = move | {"keys": 2000, "copiedKeys": 1000}
+    standby["metadata"]["labels"] = {"sharedlog.dev/move": "hash"}
+    statuses = {LEADER: build_status("leader"), "standby": build_status("leader", leader="standby", term=9)}
+    report = report_on(store, pods=[build_pod(LEADER), standby], statuses=statuses)
+    assert re.search("Move +Copying: to next at new:9092, 1,000 of 2,000 keys copied", show(report))
+    assert (report.leader.name, report.topic.name, len(report.replicas)) == (LEADER, "default.settings", 2)
+    store["status"]["move"]["step"] = "Done"
+    assert "Move " not in show(report_on(store))
+
+
 def test_the_rescue_of_the_last_copy_is_the_first_step():
     store = build_store(Ready=("False", "TopicLost", ""), LastCopy=("True", "TopicLost", ""))
     assert choose_next_steps(report_on(store))[0].command.startswith("kubectl slkv rescue ")

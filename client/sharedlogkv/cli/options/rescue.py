@@ -12,7 +12,15 @@ from sharedlogkv.cli.records import Arguments, Handler, Needs
 from sharedlogkv.cli.terminal import streams
 
 _PATCH_EXAMPLE: Final = '{"topic":{"replicationFactor":5}}'
-_PLAN_OPTIONS: Final = ("--file", "--topic", "--bootstrap-servers", "--patch", "--allow-data-loss", "--wait")
+_PLAN_OPTIONS: Final = (
+    "--file",
+    "--topic",
+    "--bootstrap-servers",
+    "--patch",
+    "--allow-data-loss",
+    "--in-place",
+    "--wait",
+)
 
 
 def _parse_file(text: str) -> str:
@@ -58,6 +66,7 @@ class RescueArguments(Arguments):
     changes: dict[str, Any]
     file: str | None
     allow_data_loss: bool
+    in_place: bool
     wait_seconds: float
     yes: bool
     dry_run: bool
@@ -74,12 +83,14 @@ def _add_options(command: Parser) -> None:
     add("--patch", metavar="JSON", type=_parse_patch, help=summary)
     summary = "go on although the best replica is incomplete, or a replica or the log stops answering"
     add("--allow-data-loss", action="store_true", help=summary)
-    summary = "longest wait for the operator, and for the new pods (default: 5m)"
+    summary = "without room for more pods: end the old ones first, and restore the file; reads fail meanwhile"
+    add("--in-place", action="store_true", help=summary)
+    summary = "longest wait for each step of the operator (default: 5m)"
     add("--wait", dest="wait_seconds", metavar="DURATION", type=types.parse_timeout, default=300.0, help=summary)
     add("-y", "--yes", action="store_true", help="carry out the plan without asking")
     add = command.add_mutually_exclusive_group().add_argument
     add("--dry-run", action="store_true", help="only show the plan")
-    add("--cancel", action="store_true", help="end a rescue that has not replaced the pods yet, and resume the writes")
+    add("--cancel", action="store_true", help="end a rescue before its switch, and resume the writes")
 
 
 def _finish(arguments: argparse.Namespace, words: Sequence[str]) -> None:
@@ -97,7 +108,7 @@ def _finish(arguments: argparse.Namespace, words: Sequence[str]) -> None:
 
 COMMAND: Final = Command(
     "rescue",
-    "save the replicas' data, and restore it into a new topic",
+    "save the replicas' data, and move the store to a new topic",
     Handler("plugin.rescue.command:rescue_store", Needs.EVENT_LOOP),
     RescueArguments,
     _add_options,

@@ -13,7 +13,7 @@ from sharedlogkv.api.names import ETCD_PORT, GROUP, HTTP_PORT, PLURAL, STORE_LAB
 from sharedlogkv.cli.connection import Connection, build_token_reader
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.kubectl import LOOPBACK, Kubectl, Manifest
-from sharedlogkv.cli.plugin.report import is_ready, is_running
+from sharedlogkv.cli.plugin.report import is_ready, is_running, is_standby
 from sharedlogkv.cli.records import Arguments, ClusterArguments, Needs
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.client.backups import BackupSource
@@ -53,9 +53,13 @@ class StoreResource:
         selector = f"app.kubernetes.io/component=replica,{STORE_LABEL}={self.name}"
         return list((await self.kubectl.get("pods", f"--selector={selector}"))["items"])
 
+    async def list_bound_pods(self) -> list[Manifest]:
+        """Return the pods without those that a move has started on another topic."""
+        return [pod for pod in await self.list_pods() if not is_standby(pod, self.manifest)]
+
     async def list_running_pods(self) -> list[str]:
-        """Return the names of the pods whose replica runs."""
-        return [pod["metadata"]["name"] for pod in await self.list_pods() if is_running(pod)]
+        """Return the names of the bound pods whose replica runs."""
+        return [pod["metadata"]["name"] for pod in await self.list_bound_pods() if is_running(pod)]
 
     async def list_events(self) -> list[Manifest]:
         """Return the events of the resource. The uid excludes former resources of this name."""

@@ -10,11 +10,13 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+from sharedlogkv.api.names import PLUGIN_MANAGER
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 
 Manifest = dict[str, Any]
 
 LOOPBACK: Final = "127.0.0.1"
+_MANAGER: Final = f"--field-manager={PLUGIN_MANAGER}"
 _FORWARDING: Final = re.compile(rb"Forwarding from 127\.0\.0\.1:(\d+) ")
 _DENIED: Final = re.compile(r"forbidden|unauthorized|must be logged in", re.IGNORECASE)
 _MISSING: Final = re.compile(r"\(NotFound\)|^Error in configuration|^error: (context|stat) ")
@@ -87,14 +89,15 @@ class Kubectl:
 
     async def create(self, manifest: Manifest) -> None:
         """Create an object, unless it exists. The manifest is in no argument and no file."""
-        async with self._start("create", "--filename=-", has_input=True) as process, self._limit_time("create"):
+        words = "create", "--filename=-", _MANAGER
+        async with self._start(*words, has_input=True) as process, self._limit_time("create"):
             _, errors = await process.communicate(json.dumps(manifest).encode())
         if process.returncode and b"(AlreadyExists)" not in errors:
             raise _build_failure(errors)
 
     async def create_job(self, name: str, *, cron_job: str) -> None:
         """Create a Job from the template of a CronJob."""
-        words = "create", "job", name, f"--from=cronjob/{cron_job}"
+        words = "create", "job", name, f"--from=cronjob/{cron_job}", _MANAGER
         async with self._start(*words) as process, self._limit_time("create"):
             _, errors = await process.communicate()
         if process.returncode:
@@ -103,7 +106,7 @@ class Kubectl:
     async def patch(self, name: str, patch: Manifest, *, is_dry_run: bool = False) -> bool:
         """Apply a merge patch to `KIND/NAME`. Return False if its `resourceVersion` is outdated."""
         words = "--type=merge", f"--patch={json.dumps(patch)}", f"--dry-run={'server' if is_dry_run else 'none'}"
-        async with self._start("patch", name, *words) as process, self._limit_time("patch"):
+        async with self._start("patch", name, *words, _MANAGER) as process, self._limit_time("patch"):
             _, errors = await process.communicate()
         if b" is invalid" in errors or (is_dry_run and b"unknown field" in errors):
             raise CommandFailed(" ".join(errors.decode(errors="replace").split()), ExitStatus.USAGE)

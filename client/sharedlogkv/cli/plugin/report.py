@@ -9,7 +9,7 @@ from typing import Final
 
 import msgspec
 
-from sharedlogkv.api.names import CONTAINER
+from sharedlogkv.api.names import CONTAINER, ENV_TOPIC_ID, MOVE_LABEL
 from sharedlogkv.api.status import (
     KeyRef,
     Leader,
@@ -20,7 +20,9 @@ from sharedlogkv.api.status import (
     StoreStatus,
     find_leader,
 )
+from sharedlogkv.api.topic_move import MoveStatus
 from sharedlogkv.cli.plugin.kubectl import Manifest
+from sharedlogkv.cli.terminal.text import format_count
 
 EVENTS_SHOWN: Final = 5
 SERVING: Final = "Serving"
@@ -147,6 +149,7 @@ class Report(_Part, frozen=True):
         events: the last events, the oldest first; None if they could not be listed.
         gaps: one sentence for each part that could not be read, with the cause.
         quotas: the fullest first. A replica reports only the fullest of all `quota_count` quotas.
+        move: `status.move`; missing unless a move runs.
     """
 
     name: str
@@ -172,6 +175,7 @@ class Report(_Part, frozen=True):
     quota_count: int = 0
     memory: GrownMemory | None = None
     encryption: Encryption | None = None
+    move: MoveStatus | msgspec.UnsetType = msgspec.UNSET
 
     def find_condition(self, type_: str) -> Condition | None:
         """Return the condition of this type, or None."""
@@ -189,8 +193,12 @@ def build_report(
     """Return the state of a store. `statuses` has the `/status` of each pod that has answered, by its name."""
     metadata, spec, status = resource["metadata"], resource["spec"], resource.get("status", {})
     bound = status.get("topic", {})
-    topic_name = spec.get("topic", {}).get("name", f"{metadata['namespace']}.{metadata['name']}")
+    topic_name = (bound or spec.get("topic", {})).get("name", f"{metadata['namespace']}.{metadata['name']}")
     replicas = [_parse_replica(pod, statuses.get(pod["metadata"]["name"])) for pod in pods or ()]
+    standby = {pod["metadata"]["name"] for pod in pods or () if is_standby(pod, resource)}
+    statuses = {pod: each for pod, each in statuses.items() if pod not in standby}
+    move = find_move(resource)
+    servers = (move and find_bootstrap_servers(pods or ())) or spec["kafka"]["bootstrapServers"]
     ready = [each for each in statuses.values() if each.ready]
     newest = max(ready, key=lambda each: each.store.revision or 0, default=None)
     quotas = [] if newest is None else _sort_quotas(newest.quotas or ())
@@ -206,7 +214,7 @@ def build_report(
         etcd_endpoint=status.get("etcdEndpoint"),
         replica_summary=status.get("replicaSummary"),
         leader=_find_leader(status, statuses),
-        topic=Topic(topic_name, spec["kafka"]["bootstrapServers"], bound.get("id"), bound.get("origin")),
+        topic=Topic(topic_name, servers, bound.get("id"), bound.get("origin")),
         data=None if newest is None else _measure(newest.store),
         conditions=[_parse_condition(condition) for condition in status.get("conditions", ())],
         plan=status.get("plan", []),
@@ -218,7 +226,44 @@ def build_report(
         quota_count=(newest and newest.quota_count) or len(quotas),
         memory=_parse_memory(spec, status),
         encryption=msgspec.convert(status.get("encryption"), Encryption | None),
+        move=move or msgspec.UNSET,
     )
+
+
+def find_move(resource: Manifest) -> MoveStatus | None:
+    """Return `status.move`, unless it is over."""
+    move: MoveStatus | None = msgspec.convert(resource.get("status", {}).get("move"), MoveStatus | None)
+    return None if move is None or move.step.is_over else move
+
+
+def describe_move(move: MoveStatus) -> str:
+    """Return the step of a move, with its progress."""
+    copied = "" if move.keys is None else f", {move.copied_keys or 0:,} of {format_count(move.keys, 'key')} copied"
+    return f"{move.step}: to {move.topic} at {move.bootstrap_servers}{copied}"
+
+
+def is_standby(pod: Manifest, resource: Manifest) -> bool:
+    """Return True for a pod that a move has started, while its topic is not bound."""
+    bound_id = resource.get("status", {}).get("topic", {}).get("id")
+    return MOVE_LABEL in pod["metadata"].get("labels", {}) and read_topic_id(pod) != bound_id
+
+
+def read_topic_id(pod: Manifest) -> str:
+    """Return the id of a pod's topic."""
+    return _read_variable(pod, ENV_TOPIC_ID)
+
+
+def find_bootstrap_servers(pods: Sequence[Manifest]) -> str | None:
+    """Return the Kafka of the store's own pods. During a move, the spec may name another one."""
+    urls = (
+        _read_variable(pod, "SLKV_REPLICA_LOG") for pod in pods if MOVE_LABEL not in pod["metadata"].get("labels", {})
+    )
+    return next(urls, "").removeprefix("kafka://").rpartition("/")[0] or None
+
+
+def _read_variable(pod: Manifest, name: str) -> str:
+    variables = _find_container(pod["spec"]["containers"]).get("env", ())
+    return next((each.get("value", "") for each in variables if each["name"] == name), "")
 
 
 def is_running(pod: Manifest) -> bool:

@@ -11,7 +11,7 @@ import msgspec
 from sharedlogkv.api.reasons import Reason
 from sharedlogkv.api.status import StartStatus
 from sharedlogkv.cli.plugin.advice import Step
-from sharedlogkv.cli.plugin.report import Backup, Condition, Quota, Replica, Report, ResourceEvent
+from sharedlogkv.cli.plugin.report import Backup, Condition, Quota, Replica, Report, ResourceEvent, describe_move
 from sharedlogkv.cli.terminal.text import (
     MISSING,
     escape_text,
@@ -72,6 +72,8 @@ def _list_facts(report: Report, now: datetime) -> Iterator[tuple[str, str | None
         needed = ", ".join(map(str, encryption.needed_keys)) or "not known yet"
         yield "Encryption", f"key {encryption.key} of the Secret {encryption.secret_name}; needed keys: {needed}"
     yield "Kafka", topic.bootstrap_servers
+    if report.move is not msgspec.UNSET:
+        yield "Move", describe_move(report.move)
     if (data := report.data) is not None:
         size = f"{format_size(data.size_bytes)} of {format_size(data.max_bytes)}"
         yield "Data", f"{format_count(data.keys, 'key')}, {size}, revision {data.revision}"

@@ -19,6 +19,7 @@ from sharedlogkv.cli.plugin.lifecycle.promotion import NotPromoted, Promote
 from sharedlogkv.cli.plugin.lifecycle.restart import Restart
 from sharedlogkv.cli.plugin.lifecycle.state import StoreState
 from sharedlogkv.cli.plugin.lifecycle.suspension import Resume, Suspend
+from sharedlogkv.cli.plugin.report import is_standby
 from sharedlogkv.cli.terminal import streams
 
 POLL_SECONDS: Final = 1.0
@@ -77,7 +78,8 @@ async def _read_state(store: StoreResource, *, with_deployment: bool) -> StoreSt
     deployment = await store.kubectl.find(f"deployment/{store.name}") if with_deployment else None
     if deployment is None or all(owner["uid"] != uid for owner in deployment["metadata"].get("ownerReferences", ())):
         deployment = {}  # Another application may have a Deployment of this name.
-    return StoreState(resource, deployment, [pod for pod in await store.list_pods() if not _is_leftover(pod)])
+    pods = [pod for pod in await store.list_pods() if not (_is_leftover(pod) or is_standby(pod, resource))]
+    return StoreState(resource, deployment, pods)
 
 
 def _is_leftover(pod: Manifest) -> bool:

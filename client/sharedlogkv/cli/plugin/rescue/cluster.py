@@ -4,45 +4,31 @@ import asyncio
 import base64
 import time
 from collections.abc import AsyncIterator, Callable
-from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from typing import Final
 
-from sharedlogkv.api.names import ENV_TOPIC_ID, RESCUE_ANNOTATION
-from sharedlogkv.api.rescue import RescueRequest
-from sharedlogkv.cli.connection import Connection
+from sharedlogkv.api.names import RESCUE_ANNOTATION
+from sharedlogkv.api.rescue import MOVE_ANNOTATION, RescueRequest
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.options.rescue import RescueArguments
 from sharedlogkv.cli.plugin.admin_port import fetch_statuses
 from sharedlogkv.cli.plugin.discovery import RESOURCE, Credentials, StoreResource
 from sharedlogkv.cli.plugin.kubectl import Manifest
-from sharedlogkv.cli.plugin.report import is_ready, is_running
+from sharedlogkv.cli.plugin.report import find_bootstrap_servers, is_running
 from sharedlogkv.cli.plugin.rescue.observation import LONGEST_WRITE_SECONDS, Observation
+from sharedlogkv.cli.plugin.rescue.patches import apply_patch, build_patch
 from sharedlogkv.cli.plugin.rescue.progress import Progress
-from sharedlogkv.client.backups import BackupSource
 
 POLL_SECONDS: Final = 0.5
 
 
 @dataclass(frozen=True, slots=True)
 class RescuedStore:
-    """A store on a cluster. All methods raise `CommandFailed`.
-
-    Attributes:
-        resource: the store when the command began.
-        credentials: for the admin ports.
-        connect: connects to any ready replica.
-        connect_to_pod: connects to one replica.
-    """
+    """A store on a cluster. `resource` is the store when the command began. All methods raise `CommandFailed`."""
 
     resource: StoreResource
     credentials: Credentials
-    connect: Callable[[], AbstractAsyncContextManager[Connection]]
-    connect_to_pod: Callable[[str], AbstractAsyncContextManager[BackupSource]]
-
-    @property
-    def timeout_seconds(self) -> float:
-        """The time that a passing problem may last."""
-        return self.resource.kubectl.timeout_seconds
+    arguments: RescueArguments
 
     async def read(self) -> Progress:
         """Return the present resource."""
@@ -54,78 +40,66 @@ class RescuedStore:
     async def read_secret(self, name: str) -> dict[str, bytes] | None:
         """Return the entries of a Secret, or None if it does not exist."""
         secret = await self.resource.kubectl.find(f"secret/{name}")
-        if secret is None:
-            return None
-        return {entry: base64.b64decode(value) for entry, value in secret.get("data", {}).items()}
+        return secret and {entry: base64.b64decode(value) for entry, value in secret.get("data", {}).items()}
 
-    async def poll(self, seconds: float, *, awaited: str) -> AsyncIterator[Progress]:
-        """Yield the present resource again and again, and fail after `seconds`."""
-        deadline = time.monotonic() + seconds
+    async def poll(self, awaited: str, seconds: float | None = None) -> AsyncIterator[Progress]:
+        """Yield the present resource again and again. Fail after `seconds`, by default after `--wait`."""
+        seconds, began = seconds or self.arguments.wait_seconds, time.monotonic()
         while True:
-            yield (progress := await self.read())
-            if time.monotonic() > deadline:
+            yield (now := await self.read())
+            if time.monotonic() - began > seconds:
                 advice = f"`kubectl slkv status {self.resource.name}` may say why"
-                cause = progress.rescue.get("problem") or advice
+                cause = now.get("status", "rescue").get("problem") or advice
                 raise CommandFailed(f"waited {seconds:g} s for {awaited}; {cause}", ExitStatus.UNAVAILABLE)
             await asyncio.sleep(POLL_SECONDS)
-
-    def read_for_update(self) -> AsyncIterator[Progress]:
-        """Yield the present resource for each attempt to `write`."""
-        return self.poll(self.timeout_seconds, awaited="a pause in the changes of the resource")
 
     async def write(
         self, seen: Progress, request: RescueRequest | None, changes: Manifest, *, is_dry_run: bool = False
     ) -> bool:
-        """Set or remove the annotation, and patch the spec. Return False if the resource is no longer as `seen`."""
-        version = seen.manifest["metadata"]["resourceVersion"]
-        metadata = {"resourceVersion": version, "annotations": {RESCUE_ANNOTATION: request and request.encode()}}
-        name, patch = f"{RESOURCE}/{self.resource.name}", {"metadata": metadata, "spec": changes}
-        return await self.resource.kubectl.patch(name, patch, is_dry_run=is_dry_run)
+        """Replace the earlier request and its changes of the spec. Return False if the resource is not as `seen`."""
+        annotations: Manifest = {RESCUE_ANNOTATION: None, MOVE_ANNOTATION: None}
+        if request is not None:
+            annotations[RESCUE_ANNOTATION if request.run else MOVE_ANNOTATION] = request.encode()
+        metadata = {"resourceVersion": seen.manifest["metadata"]["resourceVersion"], "annotations": annotations}
+        patch = {"metadata": metadata, "spec": build_patch(seen.get("spec"), apply_patch(seen.own_spec, changes))}
+        return await self.resource.kubectl.patch(f"{RESOURCE}/{self.resource.name}", patch, is_dry_run=is_dry_run)
 
-    async def observe(self) -> Observation:
-        """Return the state of the running replicas."""
-        return await self._observe(None, lambda _: True)
+    def read_for_update(self) -> AsyncIterator[Progress]:
+        """Yield the present resource for each attempt to `write`."""
+        return self.poll("a pause in the changes of the resource", self.arguments.timeout_seconds)
 
-    async def stop_writes(self) -> Observation:
-        """Return once each replica that answers has stopped its writes."""
-        return await self._set_writes("/writes/stop", "Stopped")
+    async def take_over(self, planned: Progress, request: RescueRequest, changes: Manifest) -> None:
+        """Like `write`, but refuse a resource that no longer fits the plan."""
+        async for now in self.read_for_update():
+            if now.premises != planned.premises:
+                raise CommandFailed("the store has changed since the plan; repeat this", ExitStatus.CONDITION_FAILED)
+            if await self.write(now, request, changes):
+                return
 
-    async def resume_writes(self) -> Observation:
-        """Return once each replica that answers accepts writes."""
-        return await self._set_writes("/writes/resume", "Accepted")
+    async def find_mistake(self, seen: Progress, changes: Manifest) -> CommandFailed | None:
+        """Return the error if the CRD refuses the changes. Other failures must not prevent saving the data."""
+        patch = {"spec": build_patch(seen.get("spec"), apply_patch(seen.own_spec, changes))}
+        try:
+            await self.resource.kubectl.patch(f"{RESOURCE}/{self.resource.name}", patch, is_dry_run=True)
+        except CommandFailed as error:
+            return error if error.status is ExitStatus.USAGE else None
+        return None
 
-    async def have_pods_changed(self, seen: Observation) -> bool:
-        """Return whether a pod has started or ended since `seen`. Wait for terminating pods, up to the timeout."""
-        deadline = time.monotonic() + self.timeout_seconds
-        while True:
-            pods = [pod["metadata"] for pod in await self.resource.list_pods() if is_running(pod)]
-            if {pod["name"] for pod in pods} != {*seen.statuses, *seen.silent}:
-                return True
-            if not any("deletionTimestamp" in pod for pod in pods) or time.monotonic() > deadline:
-                return False
-            await asyncio.sleep(POLL_SECONDS)
+    async def ask(self, after_post: str | None = None) -> Observation:
+        """Return the state of the running replicas of the bound topic. Each one first gets a POST to the path."""
+        pods = [pod for pod in await self.resource.list_bound_pods() if is_running(pod)]
+        names = [pod["metadata"]["name"] for pod in pods]
+        statuses, errors = await fetch_statuses(self.resource, names, self.credentials, after_post=after_post)
+        return Observation(statuses, {pod: str(error) for pod, error in errors.items()}, find_bootstrap_servers(pods))
 
-    async def has_ready_pod(self, topic_id: str) -> bool:
-        """Return whether pods are Ready, and all of them read this topic."""
-        ready = [pod["spec"]["containers"] for pod in await self.resource.list_pods() if is_ready(pod)]
-        variable = {"name": ENV_TOPIC_ID, "value": topic_id}
-        return bool(ready) and all(any(variable in each.get("env", ()) for each in pod) for pod in ready)
-
-    async def _set_writes(self, path: str, state: str) -> Observation:
-        seen = await self._observe(path, lambda found: not found.list_pods_without(writes=state))
-        if pods := seen.list_pods_without(writes=state):
-            problem = f"the writes of {pods[0]} are not {state.lower()} yet"
-            raise CommandFailed(f"{problem}; check Kafka, or raise --timeout", ExitStatus.UNAVAILABLE)
-        return seen
-
-    async def _observe(self, path: str | None, is_done: Callable[[Observation], bool]) -> Observation:
+    async def observe(
+        self, after_post: str | None = None, is_done: Callable[[Observation], bool] = lambda _: True
+    ) -> Observation:
         """Ask until all pods answer as wanted, or the timeout has passed. A pod may be starting or ending."""
-        deadline = time.monotonic() + self.timeout_seconds
+        deadline = time.monotonic() + self.arguments.timeout_seconds
         while True:
-            pods = await self.resource.list_running_pods()
-            statuses, errors = await fetch_statuses(self.resource, pods, self.credentials, after_post=path)
-            seen = Observation(statuses, {pod: str(error) for pod, error in errors.items()})
+            seen = await self.ask(after_post)
             extra_seconds = 0 if is_done(seen) else LONGEST_WRITE_SECONDS
-            if (not errors and is_done(seen)) or time.monotonic() > deadline + extra_seconds:
+            if (not seen.silent and is_done(seen)) or time.monotonic() > deadline + extra_seconds:
                 return seen
             await asyncio.sleep(POLL_SECONDS)

@@ -9,8 +9,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, TypeAlias
 
-from sharedlogkv.api.names import Feature
-from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.rescue.observation import Observation
 from sharedlogkv.cli.plugin.rescue.progress import Progress
 from sharedlogkv.inputs.topic_keys import derive_key_id, parse_key
@@ -56,54 +54,23 @@ STAYS_PLAIN: Final = EncryptionChange()
 
 def list_key_secrets(progress: Progress) -> set[str]:
     """Return the names of the Secrets with the keys of the bound topic and of a new one."""
-    return {each["secretName"] for each in (progress.encryption, progress.wanted_encryption) if each.get("secretName")}
+    return {name for part in ("status", "spec") if (name := progress.get(part, "encryption").get("secretName"))}
 
 
 def plan_encryption(progress: Progress, seen: Observation, secrets: Secrets) -> EncryptionChange:
-    """Return the change. Raises `CommandFailed` if new pods could not use `spec.encryption`."""
+    """Return the change. The operator checks that new pods can use `spec.encryption`."""
     statuses = {} if progress.has_switched else seen.statuses  # after the switch, old pods may still answer
-    if progress.wanted_key:
-        _require_usable_key(progress, secrets)
-        if old := [pod for pod, status in statuses.items() if Feature.ENCRYPTION not in status.features]:
-            problem = f"{min(old)} is of an earlier release, which can't encrypt"
-            advice = "upgrade the store first, or remove spec.encryption"
-            raise CommandFailed(f"{problem}; {advice}", ExitStatus.CONDITION_FAILED)
-    needed = {key["id"]: key["name"] for key in progress.encryption.get("neededKeys", ())}
+    bound = progress.get("status", "encryption")
+    needed = {key["id"]: key["name"] for key in bound.get("neededKeys", ())}
     needed |= {key.id: key.name for each in statuses.values() if each.encryption for key in each.encryption.needed_keys}
     ids = _derive_ids(secrets)
     former = needed.keys() - {ids.get(progress.wanted_key)}
     return EncryptionChange(
-        was_encrypted=bool(progress.encryption or needed),
+        was_encrypted=bool(bound or needed),
         key=progress.wanted_key,
         retired=tuple(sorted(entry for entry, key_id in ids.items() if key_id in former)),
         lost=tuple(name for key_id, name in needed.items() if key_id not in ids.values()),
     )
-
-
-def require_encrypted(progress: Progress) -> None:
-    """Raise `CommandFailed` if a restore would write plain data although the spec has `encryption`."""
-    if progress.wanted_key and not progress.encryption:
-        problem = f"the spec has encryption, but the new topic {progress.topic['name']} is plain, so it got no data"
-        advice = "check that the operator is of this release, and repeat the command"
-        raise CommandFailed(f"{problem}; {advice}", ExitStatus.CONDITION_FAILED)
-
-
-def _require_usable_key(progress: Progress, secrets: Secrets) -> None:
-    secret, name = progress.wanted_encryption["secretName"], progress.wanted_encryption["key"]
-    entries = secrets[secret]
-    content = "its former key, or a new one from `openssl rand -base64 32`"
-    if entries is None:
-        problem = f"the Secret {secret} does not exist; create it, and give its entry '{name}' {content}"
-    elif name not in entries:
-        problem = f"the Secret {secret} has no entry '{name}'; correct encryption.key, or add the entry with {content}"
-    else:
-        try:
-            parse_key(entries[name])
-        except ValueError as error:
-            problem = f"the entry '{name}' of the Secret {secret} is no key: {error}"
-        else:
-            return
-    raise CommandFailed(f"new pods could not start, because {problem}", ExitStatus.CONDITION_FAILED)
 
 
 def _derive_ids(secrets: Secrets) -> dict[str, str]:

@@ -23,7 +23,8 @@ async def read_keys(store: RescuedStore, progress: Progress, file: RescueFile) -
     if not file.secret:
         return NO_KEYS
     age_keys.import_pyrage()
-    recipients = age_keys.parse_recipients(progress.recipients, source="spec.backup.recipients")
+    texts = progress.get("spec", "backup").get("recipients", [])
+    recipients = age_keys.parse_recipients(texts, source="spec.backup.recipients")
     identities = await _read_identities(store, file.secret)
     return AgeKeys((*map(age_keys.derive_recipient, identities), *recipients), identities)
 

@@ -1,11 +1,11 @@
-"""Finds, verifies and encrypts the file of a rescue."""
+"""Finds and verifies the file of a rescue."""
 
 import tempfile
 from datetime import UTC, datetime
 from pathlib import Path
 
 from sharedlogkv.cli.backup.age_keys import AgeKeys, NoIdentity
-from sharedlogkv.cli.backup.file_format import BackupReader, open_writer
+from sharedlogkv.cli.backup.file_format import BackupReader
 from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.backup.locations import Location
 from sharedlogkv.cli.backup.restore import verify_file
@@ -13,8 +13,8 @@ from sharedlogkv.cli.backup.storage import LocalStorage
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.rescue.encryption import EncryptionChange
 from sharedlogkv.cli.plugin.rescue.file_key import ENTRY
-from sharedlogkv.cli.plugin.rescue.plan import RescueFile
-from sharedlogkv.cli.plugin.rescue.progress import Progress
+from sharedlogkv.cli.plugin.rescue.plan import RescueFile, refuse
+from sharedlogkv.cli.plugin.rescue.progress import Progress, describe_content
 from sharedlogkv.inputs.typed import parse_path
 
 
@@ -23,25 +23,24 @@ def locate(path: str) -> Location:
     return Location(LocalStorage(), path)
 
 
-def read_header(path: str) -> Header | None:
-    """Return the first line of a rescue's file, or None if there is no such file."""
-    if not Path(path).is_file():
-        return None
-    with LocalStorage().open(path) as content:
-        return BackupReader(content, path).header
-
-
 def find_file(progress: Progress, option: str | None, encryption: EncryptionChange) -> RescueFile:
     """Return the file that `--file` names, or else an interrupted rescue's file, or else a new one.
 
     Raises:
-        CommandFailed: the file exists and is no backup, or it can't be created.
+        CommandFailed: the file is not of this rescue, can't be created, or is missing after the switch.
     """
-    secret = progress.file_secret if encryption.was_encrypted or encryption.key else ""
+    own_secret = f"{progress.manifest['metadata']['name']}-rescue-key"
+    secret = own_secret if encryption.was_encrypted or encryption.key else ""
     try:
         path = _choose_path(progress, option, ending=".slkv.age" if secret else ".slkv.gz")
-        if header := read_header(str(path)):
-            return RescueFile(str(path), header, progress.file_secret if header.is_encrypted else secret)
+        if path.is_file():
+            with LocalStorage().open(str(path)) as content:
+                header = BackupReader(content, str(path)).header
+            _require_own(progress, str(path), header)
+            return RescueFile(str(path), header, own_secret if header.is_encrypted else secret)
+        if progress.has_switched:
+            where = f", which was saved as {progress.request.file}" if progress.request else ""
+            raise refuse(f"the old pods are replaced, and the data is in the rescue's file{where}; name it with --file")
         if path.exists():
             raise CommandFailed(f"{path} is no regular file; name another one with --file", ExitStatus.USAGE)
         tempfile.TemporaryFile(dir=next(each for each in path.parents if each.exists())).close()
@@ -64,20 +63,17 @@ def verify_earlier_file(progress: Progress, file: RescueFile, keys: AgeKeys) -> 
         raise CommandFailed(f"the Secret {file.secret} lacks the key of {file.path}; {advice}", error.status) from error
 
 
-def encrypt_plain_file(file: RescueFile, keys: AgeKeys) -> None:
-    """Replace a plain file that was saved before the spec got `encryption`."""
-    if not file.secret or file.header is None or file.header.is_encrypted:
-        return
-    storage = LocalStorage()
-    with (
-        storage.open(file.path) as content,
-        BackupReader(content, file.path).decrypt(keys.identities) as reader,  # another command may have been faster
-        storage.create(file.path) as write,
-        open_writer(write, reader.header, keys.recipients) as writer,
-    ):
-        for kind, page in reader.read_pages():
-            writer.add_page(kind, page)
-        writer.finish()
+def _require_own(progress: Progress, path: str, header: Header) -> None:
+    request, metadata = progress.request, progress.get("metadata")
+    is_own = header.store_name.split("/")[-2:] == [metadata["namespace"], metadata["name"]]
+    if request is None:
+        is_own = is_own and progress.has_switched
+    else:
+        is_unrecorded = is_own and request.file == path and not progress.has_switched
+        is_own = is_unrecorded or request.content == describe_content(header)
+    if not is_own:
+        wanted = f"the one of {request.content}" if request and progress.has_switched else "a new one"
+        raise refuse(f"{path} exists, and is not the file of this rescue; name {wanted} with --file")
 
 
 def _choose_path(progress: Progress, option: str | None, *, ending: str) -> Path:

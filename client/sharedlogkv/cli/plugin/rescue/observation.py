@@ -4,9 +4,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, Self
 
+from sharedlogkv.api.names import Feature
 from sharedlogkv.api.status import ReplicaStatus
 from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+
+BACKUP_ADVICE: Final = "`kubectl slkv backup NAME FILE --consistency eventual` saves the data anyway"
 
 LONGEST_WRITE_SECONDS: Final = 60.0
 """Upper limit of a replica's `--write-timeout-seconds`."""
@@ -49,10 +52,11 @@ class ReplicaCopy:
 
 @dataclass(frozen=True, slots=True)
 class Observation:
-    """The `/status` of each running pod that has answered, and the errors of the `silent` ones."""
+    """The `/status` of each running pod that has answered, the errors of the `silent` ones, and the pods' Kafka."""
 
     statuses: Mapping[str, ReplicaStatus]
     silent: Mapping[str, str]
+    servers: str | None = None
 
     @property
     def copies(self) -> Sequence[ReplicaCopy]:
@@ -63,6 +67,10 @@ class Observation:
     def list_pods_without(self, *, writes: str) -> list[str]:
         """Return the pods that have answered with another state of their writes."""
         return sorted(pod for pod, status in self.statuses.items() if _read_writes(status) != writes)
+
+    def list_pods_lacking(self, feature: Feature) -> list[str]:
+        """Return the pods of a release without this feature."""
+        return sorted(pod for pod, status in self.statuses.items() if feature not in status.features)
 
     def choose_source(self, saved: Header | None) -> ReplicaCopy | Header:
         """Return the best replica, or the `saved` file if that is better. Raises `CommandFailed` for neither."""
@@ -131,4 +139,5 @@ def describe_unverified_file(path: str) -> str:
 def refuse_risks(risks: Sequence[str], *, allows_data_loss: bool) -> None:
     """Raise `CommandFailed` for a risk that the user has not accepted."""
     if risks and not allows_data_loss:
-        raise CommandFailed(f"{risks[0]}; to go on nevertheless, add --allow-data-loss", ExitStatus.CONDITION_FAILED)
+        advice = f"to go on nevertheless, add --allow-data-loss; {BACKUP_ADVICE}"
+        raise CommandFailed(f"{risks[0]}; {advice}", ExitStatus.CONDITION_FAILED)

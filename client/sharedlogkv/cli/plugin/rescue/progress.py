@@ -1,12 +1,13 @@
-"""The progress of a rescue, as the resource has it: the command's annotation, and the operator's `status.rescue`."""
+"""The progress of a rescue, as the resource has it: the command's annotation, `status.move` and `status.rescue`."""
 
 from dataclasses import dataclass
 
 from sharedlogkv.api.reasons import Mark, select
-from sharedlogkv.api.rescue import RescueRequest
+from sharedlogkv.api.rescue import MOVE_ANNOTATION, RescueRequest
+from sharedlogkv.api.topic_move import MoveStatus, Step
 from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.plugin.kubectl import Manifest
-from sharedlogkv.cli.plugin.report import find_condition
+from sharedlogkv.cli.plugin.report import find_condition, find_move
 from sharedlogkv.cli.plugin.rescue.patches import apply_patch
 
 
@@ -21,76 +22,92 @@ class Progress:
 
     manifest: Manifest
 
+    def get(self, *path: str) -> Manifest:
+        """Return an object of the resource, such as `spec`, `encryption`; empty if it is missing."""
+        found = self.manifest
+        for name in path:
+            found = found.get(name, {})
+        return found
+
     @property
     def topic(self) -> Manifest:
         """`status.topic`; empty if the store never had a topic."""
-        return dict(self.manifest.get("status", {}).get("topic", {}))
-
-    @property
-    def rescue(self) -> Manifest:
-        """`status.rescue`; empty if the operator knows of no rescue."""
-        return dict(self.manifest.get("status", {}).get("rescue", {}))
-
-    @property
-    def encryption(self) -> Manifest:
-        """`status.encryption`; empty if the bound topic is plain."""
-        return dict(self.manifest.get("status", {}).get("encryption", {}))
-
-    @property
-    def wanted_encryption(self) -> Manifest:
-        """`spec.encryption`; empty if a new topic would be plain."""
-        return dict(self.manifest["spec"].get("encryption", {}))
+        return self.get("status", "topic")
 
     @property
     def wanted_key(self) -> str:
-        """`SECRET/NAME` of the key in the spec; empty if it has none."""
-        wanted = self.wanted_encryption
+        """`SECRET/NAME` of the key in the spec; empty if a new topic would be plain."""
+        wanted = self.get("spec", "encryption")
         return f"{wanted['secretName']}/{wanted['key']}" if wanted else ""
 
     @property
-    def file_secret(self) -> str:
-        """The name of the Secret with the key of an encrypted rescue file."""
-        return f"{self.manifest['metadata']['name']}-rescue-key"
+    def move(self) -> MoveStatus | None:
+        """`status.move`, unless it is over."""
+        return find_move(self.manifest)
 
     @property
-    def recipients(self) -> list[str]:
-        """`spec.backup.recipients`."""
-        return list(self.manifest["spec"].get("backup", {}).get("recipients", ()))
+    def is_switching(self) -> bool:
+        """True if a move can no longer be taken back."""
+        return self.move is not None and self.move.step not in (Step.PREPARING, Step.COPYING)
+
+    @property
+    def is_move_wanted(self) -> bool:
+        """True if the spec allows the operator to leave the bound topic."""
+        topic = self.get("spec", "topic")
+        is_unasked = self.move is not None and topic.get("onLoss", "").lower() == "rescue" and "lastCopy" in self.topic
+        return is_unasked or topic.get("moveFrom") == self.topic["id"]
 
     @property
     def has_switched(self) -> bool:
-        """True if the new topic is bound, and no second rescue has begun."""
-        request = self.request
-        is_leaving = request is not None and request.topic_id == self.topic["id"]
-        return self.rescue.get("state") == "Restoring" and not is_leaving
+        """True if a rescue in place has bound the new topic, and no second rescue has begun."""
+        is_leaving = self.request is not None and self.request.topic_id == self.topic["id"]
+        return self.get("status", "rescue").get("state") == "Restoring" and not is_leaving
+
+    @property
+    def awaits_data(self) -> bool:
+        """True if a rescue has bound the topic, and has not filled it. This also holds during a second rescue."""
+        return bool(self.topic.get("rescued")) and self.get("status", "restore").get("state") in ("Awaited", "Running")
 
     @property
     def is_finished(self) -> bool:
         """True if the rescue has ended, and the store is Ready or only at a limit. A full store stays full."""
         ready = self.find_condition("Ready")
-        return not self.rescue and (ready.get("status") == "True" or ready.get("reason") in select(Mark.LIMIT))
-
-    @property
-    def awaits_data(self) -> bool:
-        """True if a rescue has bound the topic, and has not filled it. This also holds during a second rescue."""
-        restore = self.manifest.get("status", {}).get("restore", {})
-        return bool(self.topic.get("rescued")) and restore.get("state") in ("Awaited", "Running")
+        is_ready = ready.get("status") == "True" or ready.get("reason") in select(Mark.LIMIT)
+        return is_ready and not self.get("status", "rescue")
 
     @property
     def request(self) -> RescueRequest | None:
-        """The annotation, unless it is left over from a finished rescue."""
-        request = RescueRequest.parse(self.manifest["metadata"].get("annotations", {}))
-        return request if request and request.topic_id in (self.topic.get("id"), self.rescue.get("topicId")) else None
+        """The annotation of either way, unless it is left over from a finished or cancelled rescue."""
+        request = RescueRequest.parse(self.get("metadata", "annotations")) or self.move_request
+        left = self.get("status", "rescue").get("topicId"), self.move and self.move.from_topic_id
+        is_current = request and not request.is_cancelling and request.topic_id in (self.topic.get("id"), *left)
+        return request if is_current else None
 
     @property
-    def undo(self) -> Manifest:
-        """The patch that makes the spec name the bound topic again."""
-        return self.request.undo if self.request and not self.has_switched else {}
+    def move_request(self) -> RescueRequest | None:
+        """The annotation of a move, also of a finished one."""
+        return RescueRequest.parse(self.get("metadata", "annotations"), MOVE_ANNOTATION)
 
     @property
-    def bound_spec(self) -> Manifest:
-        """The spec of the bound topic, with its name."""
-        return apply_patch(apply_patch(self.manifest["spec"], self.undo), {"topic": {"name": self.topic["name"]}})
+    def is_in_place(self) -> bool:
+        """True if a rescue in place is unfinished."""
+        return self.has_switched or bool(self.request and self.request.run)
+
+    @property
+    def own_spec(self) -> Manifest:
+        """The spec without the changes that a command can still take back."""
+        undo = {}
+        if self.request and self.request.topic_id == self.topic["id"]:
+            undo = self.request.undo
+        elif self.move_request and "allowDataLoss" in (topic := self.move_request.undo.get("topic") or {}):
+            undo = {"topic": {"allowDataLoss": topic["allowDataLoss"]}}  # it must not outlast its move
+        return apply_patch(self.manifest["spec"], undo)
+
+    @property
+    def premises(self) -> tuple[object, ...]:
+        """The facts on which a plan rests."""
+        spec = self.own_spec
+        return self.topic["id"], spec["kafka"], spec.get("topic"), self.wanted_key, self.request, self.is_switching
 
     def has_verified(self, saved: Header) -> bool:
         """Return whether an earlier command has verified this rescue's file. A switch always follows a verification."""
