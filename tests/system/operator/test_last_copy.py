@@ -86,7 +86,7 @@ async def list_owners(store: Store) -> dict[str, set[str]]:
     return {each["uid"]: {owner["kind"] for owner in each.get("ownerReferences", ())} for each in found}
 
 
-async def keep_last_copy(store: Store, admin: ConfluentAdmin, kube: ApiServer) -> dict[str, set[str]]:
+async def keep_last_copy(store: Store, admin: ConfluentAdmin) -> dict[str, set[str]]:
     """Create a store that has lost its topic, and return `list_owners` once the keeper owns its children."""
     await store.create(writeMode="Leader", replicas=1)
     await store.reconcile()
@@ -96,14 +96,10 @@ async def keep_last_copy(store: Store, admin: ConfluentAdmin, kube: ApiServer) -
 
     async def is_kept() -> bool:
         await store.reconcile()
-        resource, nothing = parse_resource(await store.read()), Outcome(None, None)
-        outcome = await build_keeper_step(kube).reconcile(resource, nothing, is_needed=True, second_deployment=None)
-        return outcome == nothing and await store.condition("TopicReady") == ("False", "TopicLost")
+        return list((await list_owners(store)).values()).count({"SharedLogKV", "Secret"}) == 7
 
-    await until(is_kept, what="the second owner")
-    owners = await list_owners(store)
-    assert list(owners.values()).count({"SharedLogKV", "Secret"}) == 7
-    return owners
+    await until(is_kept, what="the second owner of four children and three Secrets")
+    return await list_owners(store)
 
 
 async def await_owners(store: Store, wanted: dict[str, set[str]]) -> None:
@@ -124,13 +120,13 @@ async def await_deletion(store: Store) -> None:
 async def test_the_pod_outlives_its_resource_without_an_operator_and_goes_after_a_day(
     store: Store, admin: ConfluentAdmin, api_server: ApiServer, policy: str
 ) -> None:
-    owners = await keep_last_copy(store, admin, api_server)
+    owners = await keep_last_copy(store, admin)
     await store.api.delete("SharedLogKV", store.namespace, store.name, propagationPolicy=policy)
     await await_deletion(store)
     await await_owners(store, {uid: kinds - {"SharedLogKV"} for uid, kinds in owners.items()})
     assert "deletionTimestamp" not in (await list_replicas(store))[0]["metadata"]
 
-    assert await build_keeper_step(api_server).expire(store.namespace, store.name)
+    assert (await store.reconcile()).after_seconds
     assert "LastCopyKept" in await store.events()
     assert await build_keeper_step(api_server, days_later=1).expire(store.namespace, store.name) is None
     await await_owners(store, {})
@@ -139,7 +135,7 @@ async def test_the_pod_outlives_its_resource_without_an_operator_and_goes_after_
 async def test_the_same_manifest_adopts_the_pod_at_once_and_a_release_leaves_one_owner(
     store: Store, admin: ConfluentAdmin, api_server: ApiServer
 ) -> None:
-    owners, former = await keep_last_copy(store, admin, api_server), await store.bound_id()
+    owners, former = await keep_last_copy(store, admin), await store.bound_id()
     await store.delete()
     await store.create(writeMode="Leader", replicas=1)
     resource = parse_resource(await store.read())

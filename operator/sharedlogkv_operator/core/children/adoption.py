@@ -80,7 +80,7 @@ def is_orphan(live: JsonObject, identity: Identity) -> bool:
 
 def may_adopt(kind: str, live: JsonObject, resource: Resource) -> bool:
     """Return True if the store adopts the object. A Deployment with another topic has the data of another store."""
-    return is_orphan(live, resource.identity) and (kind != "Deployment" or names_topic(live, resource.spec.topic.name))
+    return is_orphan(live, resource.identity) and (kind != "Deployment" or names_topic(live, resource))
 
 
 def is_owned_or_adoptable(deployment: JsonObject, resource: Resource) -> bool:
@@ -88,9 +88,14 @@ def is_owned_or_adoptable(deployment: JsonObject, resource: Resource) -> bool:
     return is_owned(deployment, resource.identity) or may_adopt("Deployment", deployment, resource)
 
 
-def names_topic(deployment: JsonObject, topic_name: str) -> bool:
-    """Return True if the Deployment's replicas read a topic of this name."""
-    return read_template_variables(deployment).get(constants.ENV_LOG, "").endswith(f"/{topic_name}")
+def names_topic(deployment: JsonObject, resource: Resource) -> bool:
+    """Return True if the Deployment's replicas read the resource's topic, or the topic that it is to leave.
+
+    `moveFrom` counts only before the first binding. Later, the Deployment would get the bound topic without the data.
+    """
+    variables, topic = read_template_variables(deployment), resource.spec.topic
+    is_source = resource.binding is None and variables.get(names.ENV_TOPIC_ID, "") == topic.move_from
+    return is_source or variables.get(constants.ENV_LOG, "").endswith(f"/{topic.name}")
 
 
 def build_adoption_patch(kind: str, live: JsonObject, identity: Identity) -> JsonObject:

@@ -53,10 +53,10 @@ def get_identity(world):
 
 async def with_last_copy():
     world = await settled(spec=SPEC)
+    world.add_pod("store-1-silent", ip="10.0.0.1", is_ready=True)
     world.kafka.topics.clear()
     await world.confirm_loss()
     assert world.condition("LastCopy").reason == "TopicLost"
-    await reconcile(world, is_needed=True)
     return world
 
 
@@ -100,7 +100,6 @@ async def test_later_writes_keep_the_owner_and_come_to_an_end():
     assert {"write_secret", "apply_child"} <= set(world.take_writes())
     assert [each["metadata"]["name"] for each in list_objects(world) if not is_kept(each, "store")] == [KEEPER[1]]
     await world.reconcile()
-    await reconcile(world, is_needed=True)
     assert set(world.take_writes()) <= {"annotate_pod", "write_status"}
 
 
@@ -210,7 +209,6 @@ async def test_each_deletion_gets_a_whole_day(topic):
     world = await deleted()
     await expire(world)
     await create_again(world, topic=topic)
-    await reconcile(world, is_needed=not topic)
     world.wait(2 * DAY_SECONDS)
     world.kube.delete("demo", "store")
     assert await expire(world) == DAY_SECONDS
@@ -220,9 +218,40 @@ async def test_a_manifest_with_another_topic_leaves_the_pods_alone_and_says_what
     world = await deleted()
     before = world.deployment["metadata"]["generation"], list_uids(world)
     await create_again(world, topic={"name": "demo.other"})
-    await reconcile(world, is_needed=False)
     assert (world.deployment["metadata"]["generation"], list_uids(world)) == before
     ready = world.condition("Ready")
     assert ready.reason == "ChildConflict"
     for part in ("last copy", "topic.name: demo.store", "topic.moveFrom: id-1", "delete secret store-last-copy"):
         assert part in ready.message
+
+
+async def test_a_manifest_with_move_from_adopts_the_pods_and_binds_their_topic():
+    world = await deleted()
+    template = world.deployment["spec"]["template"]
+    await create_again(world, topic={"name": "demo.other", "moveFrom": "id-1"})
+    assert (world.status["topic"]["name"], world.status["topic"]["id"]) == ("demo.store", "id-1")
+    assert is_owned(world.deployment, get_identity(world))
+    assert was_kept(world.deployment, get_identity(world))
+    assert world.deployment["spec"]["template"] == template
+
+
+async def test_move_from_does_not_hand_the_pods_to_a_resource_that_has_bound_an_empty_topic():
+    world = await deleted()
+    template = world.deployment["spec"]["template"]
+    await create_again(world, topic={"name": "demo.other"})
+    world.kube.change_spec("demo", "store", topic={**world.body["spec"]["topic"], "moveFrom": "id-1"})
+    await world.reconcile()
+    assert (world.condition("Ready").reason, world.deployment["spec"]["template"]) == ("ChildConflict", template)
+    world.kube.delete("demo", "store")
+    await create_again(world, uid="third", topic={"name": "demo.other", "moveFrom": "id-1"})
+    assert world.status["topic"]["id"] == "id-1"
+
+
+async def test_a_reclaimed_store_takes_its_pods_along():
+    world = await with_last_copy()
+    topic = {**world.body["spec"]["topic"], "reclaimPolicy": "Delete", "allowDataLoss": True}
+    world.kube.change_spec("demo", "store", topic=topic)
+    await world.reconcile()
+    world.kube.delete("demo", "store")
+    await world.reconcile()
+    assert (world.is_gone(), list_objects(world)) == (True, [])
