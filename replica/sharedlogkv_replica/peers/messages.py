@@ -115,6 +115,7 @@ class ErrorResponse(msgspec.Struct, frozen=True, array_like=True, tag=2, gc=Fals
 
     With `quota_keys`, the error is `QuotaExceeded`. A replica of an earlier release takes it for `StoreFull`.
     With `is_share_used_up`, it is `ShareUsedUp`, which such a replica takes for `LogUnavailable`.
+    With `are_writes_stopped`, it is `WritesStopped`, with the same fallback.
     """
 
     number: int
@@ -122,6 +123,7 @@ class ErrorResponse(msgspec.Struct, frozen=True, array_like=True, tag=2, gc=Fals
     text: str
     quota_keys: tuple[bytes, bytes | None] | None = None
     is_share_used_up: bool = False
+    are_writes_stopped: bool = False
 
 
 class ReadIndexResponse(msgspec.Struct, frozen=True, array_like=True, tag=3, gc=False):

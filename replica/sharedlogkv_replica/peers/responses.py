@@ -106,7 +106,7 @@ def response_of(number: int, result: WriteResult | BaseException) -> PeerRespons
     if isinstance(result, ShareUsedUp):
         return ErrorResponse(number, _KINDS[LogUnavailable], str(result)[:_TEXT_LIMIT], is_share_used_up=True)
     if isinstance(result, (WritesStopped, StoreLeft)):
-        return ErrorResponse(number, _KINDS[LogUnavailable], str(result)[:_TEXT_LIMIT])
+        return ErrorResponse(number, _KINDS[LogUnavailable], str(result)[:_TEXT_LIMIT], are_writes_stopped=True)
     kind = _KINDS.get(type(result), "outcome-unknown")  # type: ignore[arg-type] # any class may be looked up
     return ErrorResponse(number, kind, str(result)[:_TEXT_LIMIT])
 
@@ -123,5 +123,7 @@ def result_of(response: PeerResponse) -> WriteResult | ReplicaError:
             return QuotaExceeded(response.text, response.quota_keys)
         if response.is_share_used_up:
             return ShareUsedUp(response.text)
+        if response.are_writes_stopped:
+            return WritesStopped(response.text)
         return _ERRORS.get(response.kind, OutcomeUnknown)(response.text)
     return OutcomeUnknown("the leader's response was to another request")

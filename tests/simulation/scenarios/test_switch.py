@@ -1,15 +1,20 @@
 """A store leaves its topic: the switch is one decision, and no old replica serves the store as current after it."""
 
 import asyncio
+import json
 
 from sharedlogkv.api.status import Successor
 from sharedlogkv_replica.core.control_records import OWNERSHIP_KEY
 from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown, ReplicaError, RestoreRefused
+from sharedlogkv_replica.grpc_server.status import UNAVAILABLE
 from sharedlogkv_replica.replication.state.content import describe_content
 from tests.chaos.http_client import ADMIN_PORT
+from tests.chaos.replicas import ETCD_PORT
 from tests.simulation.scenarios.scenario import find_roles, scenario
+from tests.simulation.scenarios.test_etcd_deadlines import READS, call
 from tests.simulation.scenarios.test_last_copy import get, join_by_replay, post, put
 from tests.simulation.world.log import BROKER_HOST
+from tests.support.replica.etcd import METHODS, GrpcClient, refused
 
 NEW = Successor("new", "new-id", "kafka-b:9092")
 NEW_JSON = {"topic": "new", "topicId": "new-id", "bootstrapServers": "kafka-b:9092"}
@@ -271,3 +276,57 @@ async def test_a_write_in_doubt_delays_the_stop_only_until_its_timeout(store):
         assert (await replica.status())["writes"] == "Stopping"
         assert await writing == 504
         assert (await replica.status())["writes"] == "Stopped"
+
+
+@scenario(replicas=2, has_admin=True, etcd_port=ETCD_PORT)
+async def test_etcds_api_refuses_with_errors_that_its_go_client_repeats(store):
+    repeated_write = UNAVAILABLE, "there is no connection available"
+    replicas = await stop_writes(store)
+    for each in replicas:
+        assert await refused(call(each, "Put", {"key": b"a"})) == repeated_write
+    assert await leave(replicas[0]) is None
+    await asyncio.sleep(0.5)
+    for each in replicas:
+        assert await refused(call(each, "Put", {"key": b"a"})) == repeated_write
+        assert (await call(each, "Range", {"key": b"lock", "serializable": True})).count == 1
+        assert (await each.ask("GET", "/health", port=ETCD_PORT)).status == 503
+        for method, fields in (READS | {"LeaseKeepAlive": {"ID": 1}}).items():
+            async with asyncio.timeout(1):
+                code, text = await refused(call(each, method, fields, "60S"))
+            assert (code, str(NEW) in text) == (UNAVAILABLE, True)
+
+
+@scenario(replicas=1, has_admin=True, etcd_port=ETCD_PORT)
+async def test_a_replica_that_has_left_sends_its_clients_away(store):
+    (replica,) = await stop_writes(store)
+    client, watcher = await replica.connect(), GrpcClient(ETCD_PORT, host=replica.address)
+    watch = await watcher.open("Watch", METHODS["Watch"].request(create_request={"key": b"lock"}))
+    assert (await watch.receive()).created
+    assert await leave(replica) is None
+    reply = await client.ask("PUT", "/v1/kv/key", body=b"1")
+    fields = dict(reply.headers)
+    assert (reply.status, fields["connection"], fields["retry-after"]) == (503, "close", "0")
+    async with asyncio.timeout(5):
+        assert (await refused(watch.receive()))[0] == UNAVAILABLE
+    watcher.abort()
+
+
+@scenario(replicas=1, has_admin=True, await_restore="true", moving_in="true")
+async def test_a_lease_gets_its_whole_time_when_the_new_store_opens(store):
+    (replica,) = store.replicas
+
+    async def send(step, **body):
+        reply = await replica.ask("POST", f"/v1/restores/{'a' * 16}/{step}", body=json.dumps(body).encode())
+        assert reply.status < 300, reply.body
+        return reply.json["revision"]
+
+    revision = await send("begin", backupRevision=5, checksum="c")
+    await send("load", revision=revision, leases=[{"id": "a" * 16, "ttl": 10, "user": "", "endsWhenEmpty": False}])
+    await asyncio.sleep(60)
+    assert (await replica.ask("GET", "/readyz", port=ADMIN_PORT)).status == 503
+    await send("finish", revision=revision, keys=0)
+    await asyncio.sleep(9.5)
+    assert (await replica.ask("GET", "/readyz", port=ADMIN_PORT)).status == 200
+    assert (await replica.status())["store"]["leases"] == 1
+    await asyncio.sleep(7)
+    assert (await replica.status())["store"]["leases"] == 0

@@ -47,12 +47,13 @@ class Decision(NamedTuple):
 
 DECISIONS = {
     AppliedState: Decision(
-        "store parts accounts lost is_restoring term leader_version ownership completeness",
+        "store parts accounts lost is_restoring are_writes_stopped term leader_version ownership completeness",
         {
             SETTING: "log_id _awaits_restore first_offset",
             PROCESS: "_on_applied _on_lost on_failure account_listeners _could_write_before_drop has_map readiness "
             "offset_waiters revision_waiters compaction_waiters _all_waiters records foreign_records load "
-            "on_dropped open_snapshots is_unverified is_stop_requested budget meter",
+            "on_dropped open_snapshots is_unverified is_stop_requested budget meter "
+            "is_leaving _has_left left_listeners",
             TAIL: "digest_check",
             "follows from the own records, with the times and audits of this process": "checks difference_reports",
             REFUSED: "detached_by is_log_open",
@@ -61,7 +62,7 @@ DECISIONS = {
     ),
     MapParts: Decision(
         "revisions compact_revision previous_compact_revision urls restore is_stop_recorded checkpoint_epoch lag "
-        "superseded_records",
+        "superseded_records last_leader",
         {TAIL: "last_record last_record_ms freshness"},
     ),
     Store: Decision(
@@ -98,7 +99,7 @@ DECISIONS = {
     ),
     AnnouncedUrls: Decision("_announcements", {PROCESS: "_silent_rounds"}),
     OwnershipTracker: Decision(
-        "current refusal", {SETTING: "_owner _is_checked _log_id", PROCESS: "_requested_store_id"}
+        "current refusal successor", {SETTING: "_owner _is_checked _log_id", PROCESS: "_requested_store_id _decided"}
     ),
     LostRevisions: Decision(
         "skip _reported _gaps", {PROCESS: "_lost_in_replay _highest_lost _is_replaying _mark find_beginning audited"}

@@ -2,9 +2,12 @@
 
 import pytest
 
+from sharedlogkv.api.status import Successor
 from sharedlogkv_replica.core.control_records import Ownership
 from sharedlogkv_replica.core.leadership.ownership import OwnershipTracker, first_revision_after_take_over
 from sharedlogkv_replica.core.records import Revision
+
+NEW = Successor("new", "new-id", "kafka:9092")
 
 
 def tracker(owner: str = "prod/team/store", *, is_checked: bool = True) -> OwnershipTracker:
@@ -97,3 +100,29 @@ def test_a_store_never_gets_an_earlier_id_again() -> None:
 def test_a_take_over_skips_revisions_that_a_copy_may_lack() -> None:
     assert first_revision_after_take_over(Revision(1_000), now_us=1_800_000_000_000_000) == 1_800_000_000_000_000
     assert first_revision_after_take_over(Revision(1_800_000_000_000_001), now_us=5) == 1_800_001_000_000_001
+
+
+def test_the_record_of_a_switch_has_another_owner_for_earlier_releases_and_keeps_the_store() -> None:
+    made = tracker()
+    store = made.missing_record()
+    made.apply(store)
+    made.apply(switch := made.build_switch(NEW))
+    assert (switch.owner != store.owner, switch.store_id) == (True, store.store_id)
+    assert (made.successor, made.may_write, made.identify("").owner) == (NEW, False, store.owner)
+
+
+@pytest.mark.parametrize("is_checked", [True, False])
+def test_a_copy_of_a_left_log_is_like_any_copy(is_checked: bool) -> None:
+    left, plain = tracker(is_checked=is_checked), tracker(is_checked=is_checked)
+    for each, record in ((left, tracker().build_switch(NEW)), (plain, tracker().missing_record())):
+        each.begin("copy")
+        each.apply(record)
+    assert (left.successor, left.refusal) == (None, plain.refusal)
+
+
+def test_a_decided_switch_outlasts_a_replay() -> None:
+    made = tracker()
+    made.leave(NEW)
+    made.begin("log")
+    made.apply(tracker().missing_record())
+    assert (made.successor, made.may_write, made.is_closed_by_record) == (NEW, False, False)

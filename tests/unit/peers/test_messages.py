@@ -30,6 +30,7 @@ from sharedlogkv_replica.core.writes.branches import (
 )
 from sharedlogkv_replica.core.writes.record_writer import LEASE_LIMIT_BYTES
 from sharedlogkv_replica.core.writes.restores import BeginRestore, FinishRestore, LoadBackup, SavedLease
+from sharedlogkv_replica.core.writes.stop_errors import WritesStopped
 from sharedlogkv_replica.core.writes.transactions import (
     MAX_OPERATIONS,
     REQUEST_ID_LIMIT_BYTES,
@@ -254,6 +255,7 @@ def test_the_largest_result_fits_its_bound_and_a_frame(
         RevisionCompacted,
         StoreFull,
         ShareUsedUp,
+        WritesStopped,
         OutcomeUnknown,
     ],
 )
