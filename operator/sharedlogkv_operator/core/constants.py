@@ -26,6 +26,9 @@ raise a Deployment's generation."""
 PAUSE_LABEL: Final = f"{GROUP}/applied-pause"
 """On a Deployment that the operator has paused, because its pods may have the last copy. Do not edit it."""
 
+KEPT_LABEL: Final = f"{GROUP}/kept"
+"""On a Deployment that has outlived its store: the Unix time of the deletion, or "adopted". Do not edit it."""
+
 CANARY_LABEL: Final = f"{GROUP}/canary"
 """Set it on a store. With "true", the store is upgraded before the others. With "false", it is not the first. With
 "ignore", it is not the first, and its failure halts no upgrade (docs/production.md#how-stores-roll-out)."""

@@ -7,7 +7,8 @@ from datetime import datetime
 from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.clients.cache import parse_metadata
 from sharedlogkv_operator.clients.kube import KubeClient
-from sharedlogkv_operator.core.children.adoption import KEPT_LABEL, is_kept, is_owned, name_keeper
+from sharedlogkv_operator.core.children.adoption import is_kept, is_owned, name_keeper
+from sharedlogkv_operator.core.constants import KEPT_LABEL
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.json_fields import JsonObject
 from sharedlogkv_operator.core.model.outcome import Event, Outcome

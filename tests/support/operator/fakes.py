@@ -17,7 +17,7 @@ from msgspec import structs
 
 from sharedlogkv.api.moves import MoveRequest
 from sharedlogkv.api.reasons import Reason
-from sharedlogkv.api.status import ReplicaStatus
+from sharedlogkv.api.status import ReplicaStatus, Successor
 from sharedlogkv_operator.clients.kafka import KafkaAdmin, ListedTopic
 from sharedlogkv_operator.core.access.access_file import Issuer
 from sharedlogkv_operator.core.access.store_secrets import ReplicaLogin
@@ -664,6 +664,7 @@ class FakeReplicas:
         self.acceptances: list[str] = []
         self.acceptance_error = ""
         self.moves: list[tuple[str, MoveRequest]] = []
+        self.successors: dict[str, Successor] = {}  # by address
         self.write_changes: list[tuple[str, bool]] = []  # the address, and True for a stop
 
     async def read_status(self, ip: str, login: ReplicaLogin) -> ReplicaStatus:
@@ -703,6 +704,10 @@ class FakeReplicas:
         if ip not in self.statuses:
             raise ReplicaUnreachable("nobody is there")
         self.statuses[ip] = structs.replace(self.statuses[ip], writes="Stopped" if stops else "Accepted")
+
+    async def leave(self, ip: str, login: ReplicaLogin, *, successor: Successor, **_: object) -> None:
+        """See `ReplicaClient`."""
+        self.successors[ip] = successor
 
     async def move_clients(self, ip: str, login: ReplicaLogin, move: MoveRequest) -> None:
         """See `ReplicaClient`."""

@@ -26,10 +26,6 @@ REMOVABLE_FIELDS: Final[Mapping[str, tuple[str, ...]]] = {
 }
 """The part of each kind in which a manifest may lack fields of an earlier manifest, as a path in `managedFields`."""
 
-KEPT_LABEL: Final = f"{names.GROUP}/kept"
-"""On a Deployment that has outlived its store: the Unix time of the deletion, or "adopted". It is a label, because an
-annotation would raise the Deployment's generation."""
-
 
 def is_owned(live: JsonObject, identity: Identity) -> bool:
     """Return True if the object has an owner reference to this store."""
@@ -107,7 +103,7 @@ def build_adoption_patch(kind: str, live: JsonObject, identity: Identity) -> Jso
         "ownerReferences": [build_owner_reference(identity), *others],
     }
     if kind != "Secret":  # Without its digest, the child is applied again, and so the operator manages its fields.
-        kept = {KEPT_LABEL: "adopted"} if kind == "Deployment" and is_kept(live, identity.name) else {}
+        kept = {constants.KEPT_LABEL: "adopted"} if kind == "Deployment" and is_kept(live, identity.name) else {}
         patch["labels"] = {constants.DIGEST_LABEL: None, **kept}
     if (managed_fields := _take_over_fields(kind, live)) is not None:
         patch["managedFields"] = managed_fields

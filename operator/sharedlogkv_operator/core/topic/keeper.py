@@ -8,9 +8,10 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from sharedlogkv.api import names
-from sharedlogkv_operator.core.children.adoption import KEPT_LABEL, is_kept, is_owned, name_keeper, names_keeper
+from sharedlogkv_operator.core.children.adoption import is_kept, is_owned, name_keeper, names_keeper
 from sharedlogkv_operator.core.children.inherited_metadata import inherit_in_new_secret
 from sharedlogkv_operator.core.children.manifests import Manifest
+from sharedlogkv_operator.core.constants import KEPT_LABEL
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
 from sharedlogkv_operator.core.model.conditions import format_time
 from sharedlogkv_operator.core.model.events import EventReason

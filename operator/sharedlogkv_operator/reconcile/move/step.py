@@ -15,6 +15,7 @@ from sharedlogkv.api import names
 from sharedlogkv.api.reasons import Reason
 from sharedlogkv.api.status import Successor
 from sharedlogkv.api.topic_move import MoveStatus, Step
+from sharedlogkv_operator.core.children.adoption import build_adoption_patch, may_adopt
 from sharedlogkv_operator.core.children.kafka_settings import keep_applied_login
 from sharedlogkv_operator.core.children.manifests import build_selector_text, parse_bootstrap_servers, parse_log_url
 from sharedlogkv_operator.core.children.rollout import find_rollout
@@ -66,16 +67,33 @@ class MoveStep:
     async def reconcile(self, resource: Resource) -> tuple[Resource, Outcome]:
         """Advance a move, or else run the topic step. Return the resource with its binding, and the outcome so far."""
         resource, withheld = await self._recover(resource), None
-        if may_move(resource):
-            deployment = await self._read_deployment(resource, resource.identity.name)
-            old = await self._parts.observer.observe(resource)
-            if old is not None and resource.binding is not None and old.template_topic_id == resource.binding.id:
-                resource, withheld = await self._advance(resource, old, deployment)
-                if resource.is_moving:
-                    return _keep_old_place(resource, deployment), _build_outcome(resource, old)
-                resource = await self.keep_bound_kafka(resource)
+        if may_move(resource) and (old := await self._observe(resource)) is not None:
+            deployment = await self._adopt_deployment(resource)
+            resource, withheld = await self._advance(resource, old, deployment)
+            if resource.is_moving:
+                return _keep_old_place(resource, deployment), _build_outcome(resource, old)
+            resource = await self.keep_bound_kafka(resource)
         resource, outcome = await self._parts.topic.reconcile(resource)
         return resource, replace(outcome, notices={**outcome.notices, RESCUE_WITHHELD: withheld})
+
+    async def _observe(self, resource: Resource) -> Replicas | None:
+        """Return the replicas, if the store's Deployment has the bound topic. Otherwise nothing can move."""
+        try:
+            old = await self._parts.observer.observe(resource)
+        except KubeFailure:
+            if resource.is_moving:
+                raise
+            return None  # The later steps report it, and keep the pods.
+        return old if old and resource.binding and old.template_topic_id == resource.binding.id else None
+
+    async def _adopt_deployment(self, resource: Resource) -> JsonObject:
+        """Return the store's Deployment. Once the store has another topic, it could no longer adopt it."""
+        identity = resource.identity
+        deployment = await self._read_deployment(resource, identity.name)
+        if may_adopt("Deployment", deployment, resource):
+            patch = build_adoption_patch("Deployment", deployment, identity)
+            await self._kube.merge_patch("Deployment", identity.namespace, identity.name, patch)
+        return deployment
 
     async def _advance(
         self, resource: Resource, old: Replicas, deployment: JsonObject

@@ -150,7 +150,7 @@ OBSTACLES = {
     "is empty": lambda world: world.kafka.end_offsets.update({world.kafka.add_topic("demo.store-2"): None}),
     "can't be used": lambda world: world.kafka.add_topic("demo.store-2"),
     "may not use": lambda world: move(world, "other.store"),
-    "needs writeMode Leader": lambda world: move(world, writeMode="Leaderless"),
+    "needs writeMode Leader": lambda world: move(world, writeMode="ReadOnly"),
     "spec.suspend": lambda world: move(world, suspend=True),
     "reverted": lambda world: world.kube.change_spec("demo", "store", kafka={"bootstrapServers": "git:9092"}),
 }
