@@ -5,7 +5,7 @@ import http.client
 import secrets
 import ssl
 import sys
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass
 from pathlib import Path
@@ -71,21 +71,10 @@ class LocalPods:
                 await self._stop(name)
 
     async def _start(self, pod: Manifest) -> LocalPod:
-        name = pod["metadata"]["name"]
-        address = "127." + ".".join(str(1 + secrets.randbelow(254)) for _ in range(3))
-        environment = inherit_environ()
-        environment |= read_environment(pod, address) | {
-            "SLKV_REPLICA_HOST": address,
-            "SLKV_REPLICA_DRAIN_SECONDS": "0",
-        }
-        environment = {key: value.replace(MOUNT_ROOT, str(self._folder / name)) for key, value in environment.items()}
         program = replica_program()
         if sources := self._images.get(pod["spec"]["containers"][0]["image"]):
             program = ("env", f"PYTHONPATH={sources}", sys.executable, "-m", "sharedlogkv_replica")
-        command = ("setpriv", "--pdeathsig", "KILL", *program, *pod["spec"]["containers"][0].get("args", ()))
-        with (self._folder / f"{name}.log").open("wb") as log:
-            process = await asyncio.create_subprocess_exec(*command, env=environment, stdout=log, stderr=log)
-        return LocalPod(address, process)
+        return await start_pod(pod, self._folder, program)
 
     async def _mount_secrets(self, pod: Manifest) -> None:
         """Write the pod's volumes at its start, and when the operator's annotation has changed."""
@@ -141,6 +130,19 @@ class LocalPods:
         path = f"{KINDS['Pod'].format(namespace=self._namespace)}/{name}/status"
         answer, _ = await self._api.request("PATCH", path, body={"status": status}, content_type=MERGE)
         assert answer in (200, 404), "404 means that the pod was deleted meanwhile"
+
+
+async def start_pod(pod: Manifest, folder: Path, program: Sequence[str], **variables: str) -> LocalPod:
+    """Start the pod's replica with further variables. Its volumes are in `folder/NAME`, and its log is beside them."""
+    name = pod["metadata"]["name"]
+    address = "127." + ".".join(str(1 + secrets.randbelow(254)) for _ in range(3))
+    environment = inherit_environ() | read_environment(pod, address) | variables
+    environment |= {"SLKV_REPLICA_HOST": address, "SLKV_REPLICA_DRAIN_SECONDS": "0"}
+    environment = {key: value.replace(MOUNT_ROOT, str(folder / name)) for key, value in environment.items()}
+    command = ("setpriv", "--pdeathsig", "KILL", *program, *pod["spec"]["containers"][0].get("args", ()))
+    with (folder / f"{name}.log").open("wb") as log:
+        process = await asyncio.create_subprocess_exec(*command, env=environment, stdout=log, stderr=log)
+    return LocalPod(address, process)
 
 
 def read_environment(pod: Manifest, address: str) -> dict[str, str]:
