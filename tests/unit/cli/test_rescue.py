@@ -19,6 +19,8 @@ from sharedlogkv.cli.plugin.rescue.progress import Progress
 from sharedlogkv.cli.plugin.rescue.screen import format_plan
 from tests.support.rescue_states import HEADER, MOVE, NEW_FILE, REQUEST, SAVED, build_progress, observe, plan, replica
 
+SUCCESSOR = {"topic": "shop.next", "topicId": "new", "bootstrapServers": "old:9092"}
+
 
 @pytest.mark.parametrize("is_in_place", [True, False])
 @pytest.mark.parametrize(
@@ -93,6 +95,7 @@ def test_a_possible_loss_is_shown_and_needs_its_own_option(found, words):
         (build_progress(reason="TopicLost"), observe(replica()), NEW_FILE, "check kafka.bootstrapServers"),
         (build_progress(), observe(), NEW_FILE, "no running replica has data"),
         (build_progress(), observe(replica(restore={"state": "Running"})), NEW_FILE, "no running replica has data"),
+        (build_progress(), observe(replica(successor=SUCCESSOR)), NEW_FILE, "no running replica has data"),
         (build_progress(), observe(replica(unavailable_seconds=9)), NEW_FILE, "an outage"),
     ],
 )

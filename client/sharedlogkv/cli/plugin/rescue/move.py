@@ -50,8 +50,7 @@ async def follow_move(store: RescuedStore, topic_id: str) -> Progress:
         if time.monotonic() > min(untroubled + limits.timeout_seconds, advanced + limits.wait_seconds):
             cause = problem or "nothing advances; check that the operator runs, and is not paused for this store"
             state = "the move is unfinished" if now.is_switching else "the store keeps its pods and its topic"
-            advice = "" if now.is_switching else ", or use --cancel; without room for more pods, use --in-place"
-            advice = f"The operator keeps trying: remove the cause, and repeat the command{advice}"
+            advice = "The operator keeps trying; repeat the command to follow it, or use --cancel before the switch"
             raise CommandFailed(f"{state}: {cause.removesuffix('.')}. {advice}", ExitStatus.UNAVAILABLE)
     return now
 

@@ -41,9 +41,9 @@ class ReplicaCopy:
 
     @classmethod
     def parse(cls, pod: str, status: ReplicaStatus) -> Self | None:
-        """Return the copy in a status; None if the replica has no map, or only a part of a backup."""
+        """Return the copy in a status; None without a map, for a part of a backup, or if the store has moved on."""
         state, store, log = status.map, status.store, status.log
-        if state is None or (status.restore is not None and status.restore.is_pending):
+        if state is None or status.successor or (status.restore is not None and status.restore.is_pending):
             return None
         follows_log = not (state.detached or log.unavailable_seconds)
         content = store.id or "", store.revision or 0, log.position, store.keys

@@ -41,7 +41,7 @@ async def save_copy(
 async def save_all_data(store: RescuedStore, plan: RescuePlan, keys: AgeKeys) -> Header:
     """Stop the writes, and return the header of a verified file with all data. The replicas are judged again."""
     assert plan.source is not None
-    streams.note("stopping the writes")
+    streams.note("stopping the writes, until the rescue is finished or cancelled")
     seen = await store.observe("/writes/stop", lambda found: not found.list_pods_without(writes="Stopped"))
     if pods := seen.list_pods_without(writes="Stopped"):
         problem = f"the writes of {pods[0]} are not stopped yet"

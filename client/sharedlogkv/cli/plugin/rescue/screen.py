@@ -38,9 +38,9 @@ def build_plan_json(plan: RescuePlan) -> Manifest:
 
 def format_result(plan: RescuePlan, summary: Summary | None, move: Manifest) -> tuple[list[str], Manifest]:
     """Return the result as a line and as JSON. `move` is `status.move`; the other figures are those of the file."""
-    totals = summary.totals if summary else {}
-    counts = {"keys": move.get("keys", totals.get("items"))}
-    counts |= {kind: totals.get(kind) for kind in ("leases", "users", "roles")}
+    counts: Manifest = {"keys": None, "leases": None}
+    counts |= {kind.replace("items", "keys"): count for kind, count in (summary.totals if summary else {}).items()}
+    counts["keys"] = move.get("keys", counts["keys"])
     known = [format_count(count, kind.removesuffix("s")) for kind, count in counts.items() if count is not None]
     content = ", ".join(known[:1] if move else known) or "the data"
     document = {"result": "Rescued", **build_plan_json(plan), "revision": summary and summary.header.revision, **counts}
