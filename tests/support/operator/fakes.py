@@ -21,8 +21,8 @@ from sharedlogkv.api.status import ReplicaStatus, Successor
 from sharedlogkv_operator.clients.kafka import KafkaAdmin, ListedTopic
 from sharedlogkv_operator.core.access.access_file import Issuer
 from sharedlogkv_operator.core.access.store_secrets import ReplicaLogin
-from sharedlogkv_operator.core.children.adoption import KEPT_LABEL
 from sharedlogkv_operator.core.children.manifests import REPLICAS_SELECTOR
+from sharedlogkv_operator.core.constants import KEPT_LABEL
 from sharedlogkv_operator.core.errors import (
     KafkaRefused,
     KafkaSettingsRefused,
