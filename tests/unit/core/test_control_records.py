@@ -90,7 +90,7 @@ def test_a_claim_can_be_read_by_any_tool() -> None:
         "replica": "store-abc",
         "address": "198.18.1.2:8081",
         "leaseMs": 3000,
-        "version": 6,
+        "version": 7,
         "readLeaseMs": 300,
     }
 

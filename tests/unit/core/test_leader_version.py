@@ -8,7 +8,7 @@ from sharedlogkv_replica.core.records import LeaseId, Offset
 from sharedlogkv_replica.core.storage.store import Store
 from sharedlogkv_replica.core.writes.account_changes import AddRole
 from sharedlogkv_replica.core.writes.branches import Branch
-from sharedlogkv_replica.core.writes.restores import BeginRestore
+from sharedlogkv_replica.core.writes.restores import BeginRestore, OpenCopy
 from sharedlogkv_replica.core.writes.transactions import (
     Compact,
     Delete,
@@ -45,6 +45,7 @@ def find_lowest_version(operation, store):
         (RaiseRevision(5), 4),
         (BeginRestore("run", 5, 6), 5),
         (AddRole("role"), 6),
+        (OpenCopy("content"), 7),
         (ReadLeaseTtl(LEASE), 3),
     ],
     ids=repr,

@@ -9,6 +9,7 @@ from msgspec import msgpack
 from sharedlogkv_replica.core.access.accounts import PasswordHash, PermissionType, RolePermission, User
 from sharedlogkv_replica.core.control_records import Term
 from sharedlogkv_replica.core.lease.leases import MAX_TTL_SECONDS
+from sharedlogkv_replica.core.move_source import MoveSource
 from sharedlogkv_replica.core.records import LeaseId, Offset, Position, Revision
 from sharedlogkv_replica.core.revisions import record_bound_bytes
 from sharedlogkv_replica.core.writes.account_changes import AddUser, EnableAuth, GrantPermission, LoadAccounts
@@ -29,7 +30,16 @@ from sharedlogkv_replica.core.writes.branches import (
     UpdateResult,
 )
 from sharedlogkv_replica.core.writes.record_writer import LEASE_LIMIT_BYTES
-from sharedlogkv_replica.core.writes.restores import BeginRestore, FinishRestore, LoadBackup, SavedLease
+from sharedlogkv_replica.core.writes.restores import (
+    BeginCopy,
+    BeginRestore,
+    FinishRestore,
+    LoadBackup,
+    LoadCopy,
+    OpenCopy,
+    Part,
+    SavedLease,
+)
 from sharedlogkv_replica.core.writes.stop_errors import WritesStopped
 from sharedlogkv_replica.core.writes.transactions import (
     MAX_OPERATIONS,
@@ -125,6 +135,9 @@ WRITES = [
     Transaction((LoadBackup("f" * 16, LAST_REVISION, (), ((b"k" * 300, b"9" * 73, b"v" * 70_000),) * 9),)),
     Transaction((LoadBackup("f" * 16, LAST_REVISION, (), (), LoadAccounts({}, {"ü" * 128: User(("r" * 256,) * 9)})),)),
     Transaction((FinishRestore("f" * 16, LAST_REVISION, 10**17, EnableAuth(needs_root=True)),)),
+    Transaction((BeginCopy("f" * 16, 5, 6, source=MoveSource("t" * 64, 5, ((5, LAST_REVISION),) * 16, "l" * 64)),)),
+    Transaction((LoadCopy("f" * 16, [Part(b"k" * 300, b"v" * 70_000, b"9" * 73, bytes(262))] * 9),)),
+    Transaction((OpenCopy("f" * 32),)),
     Transaction((AddUser("ü" * 128, PasswordHash(100, bytes(16), bytes(32))),), auth_revision=LAST_REVISION),
     Transaction((GrantPermission("role", RolePermission(bytes(4000), bytes(4001), PermissionType.WRITE)),)),
     Transaction((ReadLeaseTtl(LEASE),)),

@@ -83,7 +83,8 @@ _ENDED_LEASE: Final = Lease(MIN_TTL_SECONDS, "", ends_when_empty=True)
 
 _NO_ORIGINS: Final = itertools.repeat(("", 0))
 
-_RECORD_BYTES: Final = 1536  # upper bound of a `Restore` record, and of the end of a lease
+_RECORD_BYTES: Final = 640  # upper bound of a `Restore` record, and of the end of a lease
+_COPY_RECORD_BYTES: Final = 1536  # upper bound of a `Restore` record with a source
 
 
 @final
@@ -106,6 +107,7 @@ class RestorePlanner:
         self._accounts = accounts
         self._draft = draft
         self._writer = writer
+        self._record_bytes = _RECORD_BYTES
 
     def run(self, step: RestoreStep) -> bool:
         """Plan `step`. Return False if it must be repeated, because it has done only a part of its work.
@@ -148,6 +150,7 @@ class RestorePlanner:
                 )
         auth_revision = 0 if restore is None or restore.is_finished else restore.auth_revision
         if isinstance(step, BeginCopy):
+            self._record_bytes = _COPY_RECORD_BYTES
             has_loaded_accounts = self._delete_loaded_accounts(-1)  # earlier releases add a role at 0
         else:
             has_loaded_accounts = auth_revision > 0 and self._delete_loaded_accounts(auth_revision)
@@ -176,7 +179,7 @@ class RestorePlanner:
         state = encode_auth_state(
             msgspec.structs.replace(accounts.state, enabled=stays_closed, revision=accounts.revision + 1)
         )
-        reserved_bytes = _RECORD_BYTES + self._draft.bound_bytes(state.key, state.value)
+        reserved_bytes = self._record_bytes + self._draft.bound_bytes(state.key, state.value)
         for entry in deletions:
             if self._writer.free_bytes < self._draft.bound_bytes(entry.key, None) + reserved_bytes:
                 break
@@ -187,12 +190,12 @@ class RestorePlanner:
     def _delete_leftovers(self) -> bool:
         """Delete as many keys, or else leases, as fit a batch. Return True if there was nothing to delete."""
         for key in itertools.islice(self._store.scan_keys(b"", None), MAX_LOAD_PARTS):
-            if self._writer.free_bytes < self._draft.bound_bytes(key, None) + _RECORD_BYTES:
+            if self._writer.free_bytes < self._draft.bound_bytes(key, None) + self._record_bytes:
                 break
             self._writer.delete(key)
         if not len(self._store):
             for lease_id, _ in itertools.islice(self._store.leases.scan(NO_LEASE), MAX_LOAD_PARTS):
-                if self._writer.free_bytes < 2 * _RECORD_BYTES:
+                if self._writer.free_bytes < _RECORD_BYTES + self._record_bytes:
                     break
                 self._draft.write_lease(lease_id, None)
         return not len(self._store) and not len(self._store.leases.granted)

@@ -6,10 +6,11 @@ Each step may be repeated, so it needs no request id. `run` is a random id of th
 A move to another topic is a restore with steps of its own: `BeginCopy`, `LoadCopy` and `OpenCopy`.
 """
 
-from typing import Annotated, Final, TypeAlias
+from typing import Final, TypeAlias
 
 import msgspec
 
+from sharedlogkv_replica.core.control_records import REVISION_LIMIT
 from sharedlogkv_replica.core.move_source import MoveSource
 from sharedlogkv_replica.core.records import LeaseId
 from sharedlogkv_replica.core.writes.account_changes import EnableAuth, LoadAccounts, change_bound_bytes
@@ -22,7 +23,6 @@ MAX_LOAD_PARTS: Final = 1000
 COPIED_PART_BYTES: Final = 64
 """Upper bound of the bytes that a `Part` adds to a message or a batch, beyond `size_bytes` and a plain record."""
 
-_Revision: TypeAlias = Annotated[int, msgspec.Meta(ge=0, lt=1 << 58)]  # with room below `REVISION_LIMIT`
 _ORIGIN_BYTES: Final = 16  # upper bound of an encoded origin without the name
 
 
@@ -40,8 +40,8 @@ class BeginRestore(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=1
     """
 
     run: str
-    backup_revision: _Revision
-    first_revision: _Revision
+    backup_revision: int
+    first_revision: int
     checksum: str = ""
     cancels: bool = False
     backup_store: str = ""
@@ -84,6 +84,10 @@ class BeginCopy(BeginRestore, frozen=True, array_like=True, gc=False, kw_only=Tr
     """Begin the copy of a move. It also removes all users and roles."""
 
     source: MoveSource
+
+    def __post_init__(self) -> None:
+        if not 0 <= self.backup_revision < self.first_revision < REVISION_LIMIT:
+            raise ValueError("the revisions of the copy are out of range")
 
 
 class Part(msgspec.Struct, frozen=True, array_like=True, gc=False):

@@ -9,6 +9,8 @@ import asyncio
 from collections.abc import Callable
 from typing import Final
 
+import msgspec
+
 from sharedlogkv_replica.aio.completion import CompletionQueue, Promise
 from sharedlogkv_replica.core.tenants.shares import NO_TENANT
 from sharedlogkv_replica.core.writes.account_changes import AccountChange, change_bound_bytes
@@ -58,7 +60,7 @@ def _operations_bound_bytes(operations: tuple[Operation, ...]) -> int:
         elif isinstance(operation, (LoadBackup, LoadCopy)):
             size_bytes += load_bound_bytes(operation)
         elif isinstance(operation, BeginRestore):
-            size_bytes += len(operation.checksum)
+            size_bytes += len(msgspec.msgpack.encode(operation))
         elif isinstance(operation, AccountChange):
             size_bytes += change_bound_bytes(operation)
     return size_bytes
