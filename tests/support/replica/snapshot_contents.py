@@ -76,7 +76,7 @@ DECISIONS = {
         },
     ),
     Leases: Decision(
-        "granted keys deletion_bytes orphans checkpoint_count sum is_paused _index _index_by_user",
+        "granted keys deletion_bytes orphans checkpoint_count sum grant_sum is_paused _index _index_by_user",
         {PROCESS: "_quota_users timers garbage"},
     ),
     Lease: Decision("ttl_seconds user ends_when_empty remaining_seconds checkpoint_epoch quota source", {}),
