@@ -255,7 +255,7 @@ class Reason(StrEnum):
         advice="Usually `topic.config` breaks a policy of the brokers. Correct it.", command=EDIT)
     KAFKA_UNSUPPORTED = Row("KafkaUnsupported", Kind.STALL, table=Table.KAFKA,
         advice="Follow the message. If the store runs, set `spec.image` to its pods' image before any other change, "
-               "and [move it](moving.md#move-to-another-kafka).")
+               "and [move it](moving.md#move-to-another-topic).")
     SETTINGS_MISSING = Row("SettingsMissing", Kind.RISK, table=Table.KAFKA,
         advice="The guarantees hold. To accept Kafka's value, put it into `topic.config`.")
     TOPIC_ABSENT = Row("TopicAbsent", Kind.WAIT, Mark.RETRY, table=Table.KAFKA,

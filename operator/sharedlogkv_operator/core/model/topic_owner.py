@@ -7,6 +7,7 @@ rules.
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from sharedlogkv.api import names
 from sharedlogkv.api.status import ReplicaStatus
 from sharedlogkv_operator.core import constants
 
@@ -34,9 +35,8 @@ class TopicOwner:
             return None
         problem = f"belongs to {self.name}" if self.name != self.resource else "is a copy, and may lack the last writes"
         _, namespace, name = self.resource.split("/")
-        command = (
-            f"kubectl annotate slkv {name} --namespace {namespace} {constants.TAKE_OVER_ANNOTATION}={self.store_id}"
-        )
+        options = f"--namespace {namespace} --field-manager {names.PLUGIN_MANAGER}"
+        command = f"kubectl annotate slkv {name} {options} {constants.TAKE_OVER_ANNOTATION}={self.store_id}"
         return (
             f"the topic {problem}, so nothing is written to it. To use it for this resource, first stop the other "
             f"store and each program that copies the topic. Then run: {command}"

@@ -9,13 +9,13 @@
 The last two are *unasked*: no person has looked at the loss. They accept no risk, and never leave the bound Kafka.
 """
 
-import re
 from datetime import datetime, timedelta
 from typing import Final, NamedTuple
 
 from msgspec import structs
 
 from sharedlogkv.api.reasons import Reason
+from sharedlogkv.api.rescue import name_next_topic
 from sharedlogkv.api.topic_move import MoveStatus, Step
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.errors import MoveBlocked
@@ -31,8 +31,6 @@ UNASKED_PERIOD: Final = timedelta(days=1)
 FIRST_RETRY_SECONDS: Final = 5
 LONGEST_RETRY_SECONDS: Final = 3600
 """Each attempt stops the writes, so the pause between failed attempts grows fourfold up to this limit."""
-
-_TOPIC_CHARACTERS: Final = 249
 
 
 class MoveRequest(NamedTuple):
@@ -69,10 +67,10 @@ def find_request(resource: Resource, replicas: Replicas, *, bound_servers: str, 
     is_damaged = cause not in (Reason.TOPIC_LOST, Reason.LOSS_SUSPECTED)
     if topic.move_from != binding.id:
         is_due = (is_lost and topic.on_loss is LossPolicy.RESCUE) or (is_kept and (is_lost or is_damaged))
-        spare = _name_next_topic(binding.name) if is_damaged else None
+        spare = name_next_topic(binding.name) if is_damaged else None
         return MoveRequest(binding.name, spare, is_asked=False, is_kept=is_kept) if is_due else None
     name = resource.next_topic_name or binding.name
-    spare = _name_next_topic(name) if is_damaged or _changes_encryption(resource) else None
+    spare = name_next_topic(name) if is_damaged or _changes_encryption(resource) else None
     has_other_place = (resource.spec.kafka.bootstrap_servers, name) != (bound_servers, binding.name)
     return MoveRequest(name, spare, is_asked=True, is_kept=is_kept) if has_other_place or spare or is_lost else None
 
@@ -153,10 +151,3 @@ def _changes_encryption(resource: Resource) -> bool:
     if wanted is None or current is None:
         return (wanted is None) != (current is None)
     return {current.key, *(key.name for key in current.needed_keys)} != {wanted.key}
-
-
-def _name_next_topic(topic: str) -> str:
-    """Return a name with the same prefix, so that ACLs and the operator's rules for tenants still fit."""
-    earlier = re.fullmatch(r"(.+)-rescued-([0-9]+)", topic)
-    stem, suffix = (earlier[1], f"-rescued-{int(earlier[2]) + 1}") if earlier else (topic, "-rescued-1")
-    return stem[: _TOPIC_CHARACTERS - len(suffix)] + suffix

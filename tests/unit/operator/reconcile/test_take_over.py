@@ -73,7 +73,9 @@ async def test_a_topic_of_another_owner_is_reported_with_the_whole_command(
     condition = world.condition("TopicReady")
     assert (condition.status, condition.reason) == (ConditionStatus.FALSE, "TopicOwnedElsewhere")
     assert problem in condition.message
-    assert condition.message.endswith("kubectl annotate slkv store --namespace demo sharedlog.dev/take-over=s1")
+    assert condition.message.endswith(
+        "kubectl annotate slkv store --namespace demo --field-manager slkv sharedlog.dev/take-over=s1"
+    )
     assert world.condition("Stalled").reason == "TopicOwnedElsewhere"
 
 

@@ -47,6 +47,8 @@ async def test_neither_a_change_of_the_spec_nor_an_upgrade_reaches_the_replicas(
     assert world.condition("Stalled").reason == "BeginningLost"
     assert world.condition("Stalled").message.endswith(f"{ACCEPT}=id-1@40")
     assert world.condition("Available").reason == "Serving"
+    world.wait(5)
+    await world.reconcile()  # The Secrets have got their keeper, so the pods' annotation changes a second time.
     world.take_writes()
     await world.reconcile()
     assert world.take_writes() == []

@@ -75,6 +75,8 @@ async def test_the_pods_stay_from_the_first_pass_on_and_under_a_new_operator_tha
     del world.body["status"]
     await world.reconcile()
     assert (world.deployment["spec"], is_held(world)) == (held, True)
+    world.wait(5)
+    await world.reconcile()  # The Secrets have got their keeper, so the pods' annotation changes a second time.
     world.take_writes()
     world.wait(5)
     await world.reconcile()
