@@ -53,6 +53,7 @@ from sharedlogkv_operator.core.topic.topic import (
     describe_settings,
     find_bound_id,
     recover_binding,
+    refuse_empty_start,
 )
 from sharedlogkv_operator.core.topic.topic_prefixes import TopicPrefixes
 from sharedlogkv_operator.reconcile.encryption import read_key_secrets
@@ -243,6 +244,9 @@ class TopicStep:
         )
         if bound_id is not None or is_just_created:
             return decision
+        refusal = None if isinstance(decision, RefuseTopic) else refuse_empty_start(resource)
+        if refusal is not None and (observed is None or not await admin.read_end_offset(resource.spec.topic.name)):
+            return refusal
         topic_id, is_adopting = observed.id if observed else None, isinstance(decision, UseTopic)
         await self._conflicts.check(resource, topic_id=topic_id, is_adopting=is_adopting)
         return decision
@@ -376,9 +380,6 @@ def _build_binding_events(resource: Resource, new: TopicBinding) -> Iterator[Eve
     if old is not None and constants.ACCEPT_LOSS_ANNOTATION in resource.annotations:
         text = f"the loss of topic {old.name}, id {old.id}, was accepted"
         yield Event(True, EventReason.TOPIC_LOSS_ACCEPTED.value, text)
-    if old is None and new.is_created and resource.spec.topic.move_from and not resource.spec.bootstrap:
-        text = f"the store starts empty, because no pod has the data of the topic {resource.spec.topic.move_from}"
-        yield Event(True, EventReason.STARTED_EMPTY.value, text)
     if new.is_created:
         yield Event(False, EventReason.TOPIC_CREATED.value, f"created topic {new.name}, id {new.id}")
     else:

@@ -33,6 +33,7 @@ from tools.generate.reference.resource import list_words
 BASE = build_resource_body(spec={"backup": BACKUP, "etcd": {"enabled": True}})["spec"]
 
 USED_ELSEWHERE = {
+    *("topic.moveFrom", "topic.onLoss"),
     *("kafka.tls.trustReplacedCAs", "encryption.secretName", "encryption.key", "networkPolicy.enabled"),
     *("topic.replicationFactor", "topic.adoptionPolicy", "topic.driftPolicy", "topic.reclaimPolicy"),
     *("topic.allowDataLoss", "reads.maxLagMs", "maxLagSeconds", "autoscaling.mode", "autoscaling.maxMemory"),
@@ -49,7 +50,7 @@ WITHOUT_FEATURE = {
 }
 """The settings that are older than the features, or whose variable every release reads."""
 
-WITH_ONE_SPELLING = {"PreferSameZone"}
+WITH_ONE_SPELLING = {"PreferSameZone", "Wait", "Rescue"}
 """New words of enums. Each further spelling is one more that an admission policy can miss."""
 
 ALWAYS_RENEWED = {"leader", "lagSeconds", "plan", "scaling"}

@@ -62,7 +62,7 @@ class EventReason(Enum):
     MIGRATED = "Migrated"
     """The operator has replaced the replicas of the first release (docs/upgrading.md)."""
     STARTED_EMPTY = "StartedEmpty"
-    """The store has started without keys, because no backup was restored, or no pod has the data of `moveFrom`."""
+    """The store has started without keys, because no backup was restored."""
     RESTORE_WARNING = "RestoreWarning"
     """Warning: check the restored data; see `status.restore.warnings`."""
     CA_ADDED = "CAAdded"

@@ -44,13 +44,15 @@ def describe_outdated_manifest(resource: Resource) -> Finding | None:
     fields = []
     if resource.next_topic_name is not None or _is_name_only_from_plugin(resource):
         fields.append(f"topic.name to {binding.name}")
+        if resource.move is not None:  # Flux applies nothing if all values are equal, and so would not own the name.
+            fields.append(f"topic.moveFrom to {resource.move.from_topic_id}")
     if resource.is_kafka_outdated:
         fields.append(f"kafka to {resource.spec.kafka.bootstrap_servers} and its login")
     if str(get_object(resource.raw, "spec").get("writeMode")).lower() == WriteMode.LEADERLESS.value.lower():
         fields.append("writeMode to Leader, which a moved store keeps")
     if not fields:
         return None
-    advice = f"in its manifest, set {', and '.join(fields)}. To move again, set topic.moveFrom to {binding.id}"
+    advice = f"in its manifest, set {', '.join(fields)}. Another move needs the id {binding.id} in topic.moveFrom"
     return Finding(Reason.MANIFEST_OUTDATED, f"the store has moved, and serves topic {binding.name}; {advice}")
 
 

@@ -12,9 +12,8 @@ from sharedlogkv_operator.core.topic.encryption import reset_encryption, take_en
 
 def build_target(resource: Resource, topic: str, *, topic_id: str | None = None) -> Resource:
     """Return the resource with this topic, and with the spec's encryption. Without `topic_id`, it is not bound."""
-    spec = structs.replace(
-        resource.spec, topic=structs.replace(resource.spec.topic, name=topic), write_mode=WriteMode.LEADER
-    )
+    topic_spec = structs.replace(resource.spec.topic, name=topic, move_from=None)
+    spec = structs.replace(resource.spec, topic=topic_spec, write_mode=WriteMode.LEADER)
     binding = None if topic_id is None else TopicBinding(topic, topic_id, first_offset=0, rescued=True)
     return reset_encryption(replace(resource, spec=spec, binding=binding, next_topic_name=None))
 

@@ -202,6 +202,18 @@ def find_bound_id(resource: Resource, observed: ObservedTopic | None) -> str | N
     return None if is_lost and (is_accepted or is_taken_over) else resource.binding.id
 
 
+def refuse_empty_start(resource: Resource) -> RefuseTopic | None:
+    """Return the refusal of a missing or empty topic, if the manifest of a new resource says that a move fills it."""
+    topic = resource.spec.topic
+    if resource.binding is not None or not topic.move_from or topic.allow_data_loss or resource.spec.bootstrap:
+        return None
+    return RefuseTopic(
+        Reason.DATA_LOSS_NOT_ALLOWED,
+        f"topic {topic.name} has no data, and no pod has the topic with the id {topic.move_from}. Name that topic in "
+        f"the spec until the store is Ready, and then move it. To start empty instead, remove topic.moveFrom.",
+    )
+
+
 def decide_topic(
     spec: Spec,
     observed: ObservedTopic | None,

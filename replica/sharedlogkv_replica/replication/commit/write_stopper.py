@@ -23,9 +23,7 @@ from sharedlogkv_replica.replication.state.applied_state import AppliedState
 
 RETRY_SECONDS: Final = 0.25
 
-STOPPED: Final = (
-    "the writes are stopped for a rescue; finish it, or run `kubectl slkv rescue --cancel` or POST /writes/resume"
-)
+STOPPED: Final = "the writes are stopped for a move or a rescue; if none runs, end this with POST /writes/resume"
 
 
 def find_stop_error(state: AppliedState, transaction: Transaction) -> ReplicaError | None:

@@ -158,6 +158,7 @@ async def test_a_lost_topic_is_recreated_once_a_user_accepts_the_loss() -> None:
         "id": "id-2",
         "origin": "Created",
         "firstOffset": 0,
+        "clusterId": "cluster-at-kafka:9092",
         "lostRevision": 100_001,
     }
     assert "id-2" in str(world.deployment)
@@ -176,6 +177,7 @@ async def test_a_replaced_topic_is_adopted_once_a_user_accepts_the_loss_of_the_f
         "id": "id-2",
         "origin": "Adopted",
         "firstOffset": 0,
+        "clusterId": "cluster-at-kafka:9092",
         "lostRevision": 100_001,
     }
     assert "TopicLossAccepted" in world.event_reasons
@@ -343,7 +345,13 @@ async def test_a_store_without_status_keeps_its_topic_under_adoption_policy_neve
     del world.body["status"]
     await world.reconcile()
     assert world.condition("Ready").status is ConditionStatus.TRUE
-    assert world.status["topic"] == {"name": "demo.store", "id": "id-1", "origin": "Adopted", "firstOffset": 0}
+    assert world.status["topic"] == {
+        "name": "demo.store",
+        "id": "id-1",
+        "origin": "Adopted",
+        "firstOffset": 0,
+        "clusterId": "cluster-at-kafka:9092",
+    }
 
 
 async def test_a_store_without_status_yields_to_a_store_that_was_bound_meanwhile() -> None:
@@ -360,7 +368,13 @@ async def test_a_new_store_ignores_the_deployment_of_its_deleted_predecessor() -
     world.deployment["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
     world.create(metadata={"uid": "successor"})
     await world.reconcile()
-    assert world.status["topic"] == {"name": "demo.store", "id": "id-2", "origin": "Created", "firstOffset": 0}
+    assert world.status["topic"] == {
+        "name": "demo.store",
+        "id": "id-2",
+        "origin": "Created",
+        "firstOffset": 0,
+        "clusterId": "cluster-at-kafka:9092",
+    }
 
 
 async def create_unseen(**topic: str) -> World:
@@ -378,7 +392,13 @@ async def create_unseen(**topic: str) -> World:
 async def test_a_topic_that_a_broker_shows_late_counts_as_created(policy: str) -> None:
     world = await create_unseen(adoptionPolicy=policy)
     await world.reconcile()
-    assert world.status["topic"] == {"name": "demo.store", "id": "id-1", "origin": "Created", "firstOffset": 0}
+    assert world.status["topic"] == {
+        "name": "demo.store",
+        "id": "id-1",
+        "origin": "Created",
+        "firstOffset": 0,
+        "clusterId": "cluster-at-kafka:9092",
+    }
     assert "TopicCreated" in world.event_reasons
 
 

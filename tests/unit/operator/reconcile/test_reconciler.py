@@ -28,7 +28,13 @@ async def test_a_new_resource_gets_its_topic_then_its_binding_then_its_children(
         "apply_child",
         "write_status",
     ]
-    assert world.status["topic"] == {"name": "demo.store", "id": "id-1", "origin": "Created", "firstOffset": 0}
+    assert world.status["topic"] == {
+        "name": "demo.store",
+        "id": "id-1",
+        "origin": "Created",
+        "firstOffset": 0,
+        "clusterId": "cluster-at-kafka:9092",
+    }
     assert world.deployment is not None
     environment = world.deployment["spec"]["template"]["spec"]["containers"][0]["env"]
     assert {"name": "SLKV_REPLICA_TOPIC_ID", "value": "id-1"} in environment
