@@ -13,6 +13,8 @@ from tests.support.rescue_states import replica
 
 NEXT = "--topic=shop.next"
 FIELDS = {"topic": {"name": "shop.next", "moveFrom": "old"}}
+TAKEN_BACK = {"topic": {"moveFrom": None}}
+KEPT = {"name": "shop.next"}
 
 
 @pytest.fixture
@@ -20,12 +22,17 @@ def store(monkeypatch, tmp_path):
     return ScriptedStore(monkeypatch, tmp_path)
 
 
+def end(store):
+    """The second report answers the removal of `moveFrom`."""
+    return [partial(store.report_move, "Done")] * 2
+
+
 def finish(store):
     return [
         partial(store.report_move, "Preparing"),
         partial(store.report_move, "Copying", keys=3, copiedKeys=1),
         partial(store.report_move, "Replacing", copiedKeys=3),
-        partial(store.report_move, "Done"),
+        *end(store),
     ]
 
 
@@ -36,7 +43,11 @@ def get_stuck(store, *words):
 def test_a_move_takes_one_patch_stops_no_writes_and_shows_its_progress(store, capfd):
     store.edit(writeMode="Leaderless")
     assert store.run(NEXT, steps=finish(store)) == "0"
-    assert ([patch["spec"] for patch in store.patches], store.posts, store.annotations) == ([FIELDS, {}], [], {})
+    assert ([patch["spec"] for patch in store.patches], store.posts, store.annotations) == (
+        [FIELDS, TAKEN_BACK],
+        [],
+        {},
+    )
     output, notes = capfd.readouterr()
     (file,) = store.folder.iterdir()
     assert json.loads(output).items() >= {"result": "Rescued", "file": str(file), "keys": 3, "leases": 0}.items()
@@ -78,12 +89,12 @@ def test_a_lasting_problem_ends_the_command_and_a_repetition_only_follows(store)
     assert result.startswith("6 the store keeps its pods and its topic: too few brokers. The operator keeps trying")
     store.on_connect = pytest.fail
     assert store.run(NEXT, steps=finish(store)) == "0"
-    assert [patch["spec"] for patch in store.patches] == [FIELDS, {}]
+    assert [patch["spec"] for patch in store.patches] == [FIELDS, TAKEN_BACK]
 
 
 def test_a_move_may_last_longer_than_the_wait_while_it_advances(store):
     copying = [partial(store.report_move, "Copying", keys=9, copiedKeys=number) for number in range(9)]
-    assert store.run(NEXT, "--wait=8s", steps=[*copying, partial(store.report_move, "Done")]) == "0"
+    assert store.run(NEXT, "--wait=8s", steps=[*copying, *end(store)]) == "0"
 
 
 @pytest.mark.parametrize("topic", [FIELDS["topic"], {"onLoss": "Rescue"}])
@@ -92,7 +103,7 @@ def test_a_move_of_the_manifest_is_followed_and_only_git_cancels_it(store, topic
     store.report(topic={"lastCopy": {"reason": "TopicLost"}})
     store.report_move("Copying")
     assert "revert that in git" in store.run("--cancel")
-    assert store.run(steps=finish(store)[1:]) == "0"
+    assert store.run(steps=finish(store)[1:-1]) == "0"
     assert (store.spec["topic"], store.posts) == (topic, [])
     assert json.loads(capfd.readouterr().out).items() >= {"topic": "shop.next", "keys": 3, "file": None}.items()
 
@@ -103,16 +114,14 @@ def test_the_permission_to_lose_data_ends_with_the_move(store, before):
     get_stuck(store)
     during = []
     steps = [lambda: during.append(store.spec["topic"]["allowDataLoss"]), *finish(store)]
-    if not before.get("allowDataLoss"):  # the operator answers the changed spec
-        steps.append(partial(store.report_move, "Done"))
     assert store.run("--allow-data-loss", steps=steps) == "0"
-    assert (during, store.spec["topic"]) == ([True], before | FIELDS["topic"])
+    assert (during, store.spec["topic"]) == ([True], before | KEPT)
 
 
 def test_the_next_command_takes_the_permission_back_after_an_interruption(store):
     get_stuck(store, "--allow-data-loss")
     store.report_move("Done")
-    assert (store.run(), store.spec["topic"], store.annotations) == ("0", FIELDS["topic"], {})
+    assert (store.run(), store.spec["topic"], store.annotations) == ("0", KEPT, {})
 
 
 def test_a_field_that_git_reverts_cancels_the_whole_move(store):
@@ -136,8 +145,8 @@ def test_after_the_switch_a_move_can_only_be_followed(store, step):
     store.report_move(step)
     assert "too late" in store.run("--cancel")
     assert "first follow that" in store.run("--topic=other")
-    assert store.run("--in-place", steps=[partial(store.report_move, "Done")]) == "0"
-    assert store.spec["topic"] == FIELDS["topic"]
+    assert store.run("--in-place", steps=end(store)) == "0"
+    assert store.spec["topic"] == KEPT
 
 
 @pytest.mark.parametrize("has_cancelled", [True, False])

@@ -56,7 +56,10 @@ async def follow_move(store: RescuedStore, topic_id: str) -> Progress:
 
 
 async def remove_request(store: RescuedStore) -> None:
-    """Remove the annotation of a finished move, and the `topic.allowDataLoss` that a command has set for it."""
+    """Remove the annotation of a finished move, and the `allowDataLoss` and `moveFrom` that a command has set.
+
+    Flux applies a manifest only if a value differs. So the commit of `moveFrom` makes it own the new name too.
+    """
     async for now in store.read_for_update():
         if now.request or not now.move_request or await store.write(now, None, {}):
             return

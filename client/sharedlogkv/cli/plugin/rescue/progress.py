@@ -99,8 +99,9 @@ class Progress:
         undo = {}
         if self.request and self.request.topic_id == self.topic["id"]:
             undo = self.request.undo
-        elif self.move_request and "allowDataLoss" in (topic := self.move_request.undo.get("topic") or {}):
-            undo = {"topic": {"allowDataLoss": topic["allowDataLoss"]}}  # it must not outlast its move
+        elif self.move_request:  # these fields end with their move
+            topic = self.move_request.undo.get("topic") or {}
+            undo = {"topic": {name: topic[name] for name in ("allowDataLoss", "moveFrom") if name in topic}}
         return apply_patch(self.manifest["spec"], undo)
 
     @property
