@@ -197,7 +197,8 @@ class Replica:
     @property
     def is_moving_in(self) -> bool:
         """True while a move has not opened this replica's store. No Service must select the replica then."""
-        return self._settings.is_moving_in and self.state.is_restoring
+        restore = self.state.parts.restore  # a stray batch of an old leader may have ended `is_restoring`
+        return self._settings.is_moving_in and (restore is None or not restore.is_finished)
 
     def require_ready(self) -> None:
         """Raise NotReady unless this replica answers data requests."""

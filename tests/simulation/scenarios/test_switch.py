@@ -330,3 +330,23 @@ async def test_a_lease_gets_its_whole_time_when_the_new_store_opens(store):
     assert (await replica.status())["store"]["leases"] == 1
     await asyncio.sleep(7)
     assert (await replica.status())["store"]["leases"] == 0
+
+
+@scenario(replicas=1, moving_in="true")
+async def test_a_new_replica_stays_unready_on_a_topic_that_awaits_no_restore(store):
+    assert (await store.replicas[0].ask("GET", "/readyz", port=ADMIN_PORT)).status == 503
+
+
+@scenario(replicas=1, has_admin=True)
+async def test_a_resume_has_no_effect_while_the_switch_is_in_doubt(store):
+    (leader,) = await find_roles(store)
+    assert await put(leader, "key") == 204  # no heartbeat is due soon
+    with leader.cut_from_log():
+        await post(leader, "/writes/stop")
+        leaving = asyncio.create_task(leave(leader))
+        await asyncio.sleep(0.1)
+        await post(leader, "/writes/resume")
+        assert (await leader.status())["writes"] == "Stopped"
+        assert (await leaving, (await leader.status())["writes"]) == (OutcomeUnknown, "Stopped")
+    await asyncio.sleep(30)
+    assert (await leader.status())["writes"] == ("Stopped" if count_switches(store) else "Accepted")
