@@ -3,7 +3,7 @@
 With the annotation `sharedlog.dev/plan`, the status also lists the pending changes.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 
@@ -52,13 +52,13 @@ class DryRun:
     restore: RestoreStep
     now: Callable[[], datetime]
 
-    async def plan(self, resource: Resource, pause: Finding) -> Outcome:
-        """Return the current state and the pending changes.
+    async def plan(self, resource: Resource, pause: Finding, *, move: Sequence[str] = ()) -> Outcome:
+        """Return the current state and the pending changes. `move` has the line for a pending move.
 
         Raises:
             KafkaBusy: the pass must yield to another pass, or the credentials were just rotated.
         """
-        plan = list(_plan_finalizer(resource))
+        plan = [*_plan_finalizer(resource), *move]
         decision, binding, first_offset = await self.topic.plan(resource)
         finding, topic_id, topic_plan = _plan_topic(resource, decision)
         plan += topic_plan

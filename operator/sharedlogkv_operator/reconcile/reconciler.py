@@ -207,7 +207,8 @@ class Reconciler:
             if (refusal := self._prefixes.find_refusal(resource)) is not None:
                 return await self._refuse(resource, refusal)
             if pause is not None:
-                outcome = await self._dry_run.plan(await self._memory.plan(resource), pause)
+                resource, move = await self._move.plan(resource)
+                outcome = await self._dry_run.plan(await self._memory.plan(resource), pause, move=move)
                 outcome = (await self._access.check_paused(resource)).add_to(outcome)
                 return await self._report(resource, await self._lost_revisions.reconcile(resource, outcome))
             resource = await self._reporter.acknowledge(resource)

@@ -25,7 +25,8 @@ def describe_move(resource: Resource) -> Finding | None:
     """Return the state of an unfinished move, or of a new `topic.name` that moves nothing; None if there is none."""
     move, binding = resource.move, resource.binding
     if move is None or move.step.is_over:
-        if resource.next_topic_name is None or binding is None or binding.rescued:
+        is_typo = binding is not None and not binding.rescued and resource.spec.topic.move_from != binding.id
+        if resource.next_topic_name is None or binding is None or not is_typo:
             return None
         advice = f"set topic.moveFrom to {binding.id}, or topic.name to {binding.name}"
         return Finding(Reason.SPEC_INVALID, f"topic.name is {resource.next_topic_name}, but nothing moves; {advice}")

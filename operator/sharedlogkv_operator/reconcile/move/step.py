@@ -76,6 +76,17 @@ class MoveStep:
         resource, outcome = await self._parts.topic.reconcile(resource)
         return resource, replace(outcome, notices={**outcome.notices, RESCUE_WITHHELD: withheld})
 
+    async def plan(self, resource: Resource) -> tuple[Resource, list[str]]:
+        """Return the resource for a dry run of the other steps, and a line for a requested move."""
+        if not may_move(resource) or (old := await self._observe(resource)) is None:
+            return resource, []
+        deployment = await self._read_deployment(resource, resource.identity.name)
+        request = find_request(resource, old, bound_servers=parse_bootstrap_servers(deployment) or "", is_kept=False)
+        if request is None or not request.is_asked:
+            return resource, []
+        line = f"move the store to a new topic at {resource.spec.kafka.bootstrap_servers}"
+        return _keep_old_place(resource, deployment), [line]
+
     async def _observe(self, resource: Resource) -> Replicas | None:
         """Return the replicas, if the store's Deployment has the bound topic. Otherwise nothing can move."""
         try:
