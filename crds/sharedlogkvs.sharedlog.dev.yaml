@@ -107,7 +107,8 @@ spec:
                 (has(oldSelf.spec.topic.name) ? oldSelf.spec.topic.name : '') ||
                 has(self.spec.topic.moveFrom) || has(oldSelf.spec.topic.moveFrom) ||
                 has(oldSelf.status) && (has(oldSelf.status.rescue) && oldSelf.status.rescue.state == 'Holding' ||
-                has(oldSelf.status.topic) && has(self.spec.topic.name) && self.spec.topic.name == oldSelf.status.topic.name)
+                has(oldSelf.status.topic) && (has(oldSelf.status.topic.rescued) ||
+                has(self.spec.topic.name) && self.spec.topic.name == oldSelf.status.topic.name))
               message: spec.topic.name is immutable, unless spec.topic.moveFrom has the id in status.topic.id
           properties:
             apiVersion:

@@ -4128,7 +4128,8 @@ spec:
             ? oldSelf.spec.topic.name : '''') || has(self.spec.topic.moveFrom) ||
             has(oldSelf.spec.topic.moveFrom) || has(oldSelf.status) && (has(oldSelf.status.rescue)
             && oldSelf.status.rescue.state == ''Holding'' || has(oldSelf.status.topic)
-            && has(self.spec.topic.name) && self.spec.topic.name == oldSelf.status.topic.name)'
+            && (has(oldSelf.status.topic.rescued) || has(self.spec.topic.name) &&
+            self.spec.topic.name == oldSelf.status.topic.name))'
     served: true
     storage: true
     subresources:

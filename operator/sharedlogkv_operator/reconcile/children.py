@@ -484,8 +484,6 @@ def describe_failure(error: KubeFailure, prefix: str = "") -> Finding:
 def describe_conflict(foreign: ForeignChild) -> Finding:
     """Return the problem that a foreign object causes."""
     child = f"{foreign.kind} {foreign.name}"
-    if foreign.advice:
-        return Finding(Reason.CHILD_CONFLICT, f"{child} has outlived a deleted {constants.KIND}. {foreign.advice}")
     if foreign.is_leftover:
         text = f"{child} belongs to a deleted {constants.KIND} of this name; waiting for the garbage collector"
         return Finding(Reason.CHILD_TERMINATING, text)

@@ -35,6 +35,7 @@ from sharedlogkv_operator.core.model.events import EventReason
 from sharedlogkv_operator.core.model.outcome import Event, Outcome
 from sharedlogkv_operator.core.model.rescue import RescueState, RescueStatus
 from sharedlogkv_operator.core.model.resource import Resource, TopicBinding, TopicOrigin, WriteMode
+from sharedlogkv_operator.core.move.request import FoundTopic
 from sharedlogkv_operator.core.move.target import build_target
 from sharedlogkv_operator.core.status.status import add_encryption
 from sharedlogkv_operator.core.topic.encryption import find_key_obstacle, reset_encryption
@@ -105,12 +106,14 @@ class TopicStep:
             resource, outcome = await self._check(resource)
             return resource, replace(outcome, move_problem=str(error))
 
-    async def identify(self, target: Resource) -> tuple[str | None, str | None]:
-        """Return the ids of the topic that has the name of `target`, and of its Kafka. Raises `MoveBlocked`."""
+    async def identify(self, target: Resource) -> FoundTopic:
+        """Return the topic that has the name of `target` now. Raises `MoveBlocked`."""
+        name = target.spec.topic.name
         try:
             async with self._kafka.borrow(target) as admin:
-                observed = await admin.describe_topic(target.spec.topic.name)
-                return None if observed is None else observed.id, await admin.read_cluster_id()
+                observed = await admin.describe_topic(name)
+                has_records = observed is not None and bool(await admin.read_end_offset(name))
+                return FoundTopic(None if observed is None else observed.id, has_records, await admin.read_cluster_id())
         except KafkaFailure as error:
             raise MoveBlocked(str(error)) from error
 
@@ -225,7 +228,7 @@ class TopicStep:
         identity = resource.identity
         deployment = await self._kube.get_child("Deployment", identity.namespace, identity.name, fresh=True)
         binding = None if deployment is None else recover_binding(resource, deployment)
-        if binding is None:
+        if binding is None or not self._prefixes.allows_store(resource.bind(binding)):
             return resource
         await self._conflicts.check(resource.bind(binding), topic_id=binding.id, is_adopting=True)
         return resource.bind(binding)

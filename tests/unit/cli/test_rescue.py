@@ -27,7 +27,7 @@ SUCCESSOR = {"topic": "shop.next", "topicId": "new", "bootstrapServers": "old:90
     ("progress", "changes", "destination"),
     [
         (build_progress(reason="TopicLost"), {}, "old:9092/shop.orders"),
-        (build_progress(reason="TopicReplaced"), {}, "old:9092/shop.orders"),
+        (build_progress(reason="TopicReplaced"), {"topic": {"name": "shop.orders"}}, "old:9092/shop.orders"),
         (build_progress(), {}, "old:9092/shop.orders-rescued-1"),
         (build_progress(topic={"name": "outdated", "moveFrom": "former"}), {}, "old:9092/shop.orders-rescued-1"),
         (build_progress(topic={"name": "shop.next", "moveFrom": "old"}), {}, "old:9092/shop.next"),
@@ -40,6 +40,12 @@ SUCCESSOR = {"topic": "shop.next", "topicId": "new", "bootstrapServers": "old:90
 def test_the_new_topic_keeps_the_name_if_it_is_free(progress, changes, destination, is_in_place):
     planned = plan(progress, observe(replica(detached=True)), changes, is_in_place=is_in_place)
     assert "/".join(planned.destination) == destination
+
+
+@pytest.mark.parametrize(("is_in_place", "topic"), [(False, "shop.orders"), (True, "shop.orders-rescued-1")])
+def test_only_the_operator_decides_whether_a_replaced_topic_can_be_used(is_in_place, topic):
+    planned = plan(build_progress(reason="TopicReplaced"), observe(replica(detached=True)), {}, is_in_place=is_in_place)
+    assert planned.destination.topic == topic
 
 
 @pytest.mark.parametrize("changes", [{}, MOVE])

@@ -85,13 +85,13 @@ def is_owned_or_adoptable(deployment: JsonObject, resource: Resource) -> bool:
 
 
 def names_topic(deployment: JsonObject, resource: Resource) -> bool:
-    """Return True if the Deployment's replicas read the resource's topic, or the topic that it is to leave.
+    """Return True if the Deployment's replicas read the resource's topic.
 
-    `moveFrom` counts only before the first binding. Later, the Deployment would get the bound topic without the data.
+    A new resource takes the topic of kept pods, or of the pods that `moveFrom` names, whatever its spec calls it.
     """
     variables, topic = read_template_variables(deployment), resource.spec.topic
-    is_source = resource.binding is None and variables.get(names.ENV_TOPIC_ID, "") == topic.move_from
-    return is_source or variables.get(constants.ENV_LOG, "").endswith(f"/{topic.name}")
+    has_data = is_kept(deployment, resource.identity.name) or variables.get(names.ENV_TOPIC_ID, "") == topic.move_from
+    return (has_data and resource.binding is None) or variables.get(constants.ENV_LOG, "").endswith(f"/{topic.name}")
 
 
 def build_adoption_patch(kind: str, live: JsonObject, identity: Identity) -> JsonObject:

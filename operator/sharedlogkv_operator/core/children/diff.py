@@ -16,13 +16,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from sharedlogkv.api.names import ENV_TOPIC_ID
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.children.adoption import is_kept, is_leftover, is_owned, name_keeper
+from sharedlogkv_operator.core.children.adoption import is_leftover, is_owned
 from sharedlogkv_operator.core.children.manifests import Manifest, add_metadata, compute_digest
 from sharedlogkv_operator.core.errors import KubeRefused
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
-from sharedlogkv_operator.core.model.pods import read_template_variables
 from sharedlogkv_operator.core.model.resource import Identity
 from sharedlogkv_operator.core.text import shorten
 
@@ -78,14 +76,12 @@ class ForeignChild:
         name: name of the object.
         owner: description of its owner.
         is_leftover: its owner is a deleted store of the same name, so the garbage collector will delete it.
-        advice: for a Deployment with the last copy of a deleted store, the ways to save or give up the data.
     """
 
     kind: str
     name: str
     owner: str
     is_leftover: bool
-    advice: str = ""
 
 
 class AlteredWrites:
@@ -122,9 +118,7 @@ def find_foreign_child(identity: Identity, children: Sequence[Child]) -> Foreign
             continue
         metadata = get_object(child.live, "metadata")
         owner = _describe_owner(metadata)
-        is_last_copy = child.kind == "Deployment" and is_kept(child.live, identity.name)
-        advice = _describe_kept_pods(child.live, identity) if is_last_copy else ""
-        return ForeignChild(child.kind, str(metadata["name"]), owner, is_leftover(child.live, identity), advice)
+        return ForeignChild(child.kind, str(metadata["name"]), owner, is_leftover(child.live, identity))
     return None
 
 
@@ -202,17 +196,6 @@ def _find_differences(old: object, new: object, path: str = "") -> Iterator[str]
 
 def _format_value(value: object) -> str:
     return shorten(json.dumps(value), TEXT_LIMIT)
-
-
-def _describe_kept_pods(deployment: JsonObject, identity: Identity) -> str:
-    variables = read_template_variables(deployment)
-    topic = variables.get(constants.ENV_LOG, "").rpartition("/")[2]
-    return (
-        f"Its pods may have the last copy of the data of topic {topic}. To save the data, delete this "
-        f"{constants.KIND}, and create it with topic.name: {topic}, or with topic.moveFrom: "
-        f"{variables.get(ENV_TOPIC_ID)}. To accept the loss, run: kubectl delete secret "
-        f"{name_keeper(identity.name)} -n {identity.namespace}"
-    )
 
 
 def _describe_owner(metadata: JsonObject) -> str:

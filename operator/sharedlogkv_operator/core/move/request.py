@@ -38,7 +38,7 @@ class MoveRequest(NamedTuple):
 
     Attributes:
         topic: the name of the new topic.
-        spare_topic: its name if `topic` turns out to be the bound topic; None if the store then need not move.
+        spare_topic: its name if `topic` is taken; None if the store then need not move. See `choose_topic`.
         is_asked: True if `topic.moveFrom` has made the request.
         is_kept: True if the resource was created again over its pods.
     """
@@ -47,6 +47,14 @@ class MoveRequest(NamedTuple):
     spare_topic: str | None
     is_asked: bool
     is_kept: bool
+
+
+class FoundTopic(NamedTuple):
+    """The topic that has a name now, with the id None if there is none, and the id of its Kafka cluster."""
+
+    id: str | None
+    has_records: bool
+    cluster_id: str | None
 
 
 def may_move(resource: Resource) -> bool:
@@ -70,9 +78,23 @@ def find_request(resource: Resource, replicas: Replicas, *, bound_servers: str, 
         spare = name_next_topic(binding.name) if is_damaged else None
         return MoveRequest(binding.name, spare, is_asked=False, is_kept=is_kept) if is_due else None
     name = resource.next_topic_name or binding.name
-    spare = name_next_topic(name) if is_damaged or _changes_encryption(resource) else None
     has_other_place = (resource.spec.kafka.bootstrap_servers, name) != (bound_servers, binding.name)
-    return MoveRequest(name, spare, is_asked=True, is_kept=is_kept) if has_other_place or spare or is_lost else None
+    is_unfit = is_damaged or _changes_encryption(resource) or (is_lost and not has_other_place)
+    spare = name_next_topic(name) if is_unfit else None
+    return MoveRequest(name, spare, is_asked=True, is_kept=is_kept) if has_other_place or is_unfit else None
+
+
+def choose_topic(resource: Resource, request: MoveRequest, move: MoveStatus, found: FoundTopic) -> str | None:
+    """Return the name of the new topic; None if the spec names the bound topic, and the store may stay there.
+
+    The name is taken if the bound topic has it, or a topic with records that has replaced the bound one.
+    """
+    binding = resource.binding
+    assert binding is not None
+    is_in_bound_place = (request.topic, found.cluster_id) == (binding.name, binding.cluster_id or found.cluster_id)
+    is_replaced = is_in_bound_place and found.has_records and found.id != move.topic_id
+    is_taken = found.id == binding.id or (is_replaced and request.spare_topic is not None)
+    return request.spare_topic if is_taken else request.topic
 
 
 def is_requested(move: MoveStatus, resource: Resource, request: MoveRequest | None) -> bool:

@@ -39,7 +39,7 @@ from sharedlogkv.kafka.topic_settings import (
     parse_number,
 )
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.children.adoption import is_owned_or_adoptable
+from sharedlogkv_operator.core.children.adoption import is_kept, is_owned_or_adoptable, names_topic
 from sharedlogkv_operator.core.children.manifests import parse_log_url
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
 from sharedlogkv_operator.core.model.conditions import Finding
@@ -152,9 +152,9 @@ def recover_binding(resource: Resource, deployment: JsonObject) -> TopicBinding 
     A restored Deployment counts too. The Deployment does not record the topic's origin, so the topic counts as adopted
     and is never deleted.
     """
-    variables, topic = read_template_variables(deployment), resource.spec.topic
-    topic_id, (_, name) = variables.get(names.ENV_TOPIC_ID), parse_log_url(variables) or ("", "")
-    if topic_id is None or (name != topic.name and topic_id != topic.move_from):
+    variables = read_template_variables(deployment)
+    topic_id, (servers, name) = variables.get(names.ENV_TOPIC_ID), parse_log_url(variables) or ("", "")
+    if topic_id is None or not names_topic(deployment, resource):
         return None
     has_owner = bool(get_objects(deployment, "metadata", "ownerReferences"))
     if has_owner and not is_owned_or_adoptable(deployment, resource):
@@ -162,6 +162,9 @@ def recover_binding(resource: Resource, deployment: JsonObject) -> TopicBinding 
     template = get_object(deployment, "spec", "template")
     pause = get_object(deployment, "metadata", "labels").get(constants.PAUSE_LABEL)
     awaits_restore = constants.ENV_AWAIT_RESTORE in read_template_variables(deployment)
+    is_rescued = awaits_restore and (resource.spec.bootstrap is None or is_rescue_target(resource))
+    wanted_servers = resource.spec.kafka.bootstrap_servers
+    is_reverted = is_rescued and is_kept(deployment, resource.identity.name) and wanted_servers != servers
     return TopicBinding(
         name,
         topic_id,
@@ -169,7 +172,8 @@ def recover_binding(resource: Resource, deployment: JsonObject) -> TopicBinding 
         first_offset=read_first_offset(template),
         beginning_lost=pause == constants.PAUSED_FOR_BEGINNING,
         last_copy=LastCopy(Reason.LOSS_SUSPECTED.value) if pause == constants.PAUSED_FOR_LAST_COPY else None,
-        rescued=awaits_restore and (resource.spec.bootstrap is None or is_rescue_target(resource)),
+        rescued=is_rescued,
+        former_servers=wanted_servers if is_reverted and resource.spec.topic.move_from is None else None,
         lost_revision=read_number(template, constants.ENV_LOST_REVISION),
     )
 

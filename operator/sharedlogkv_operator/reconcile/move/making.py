@@ -12,6 +12,7 @@ from sharedlogkv_operator.core.model.conditions import FALSE, parse_conditions
 from sharedlogkv_operator.core.move import pods
 from sharedlogkv_operator.core.move.request import (
     MoveRequest,
+    choose_topic,
     count_failure,
     count_unasked_topic,
     draft_move,
@@ -77,9 +78,9 @@ async def _may_begin(run: MoveRun, request: MoveRequest) -> bool:
 async def _prepare(run: MoveRun, request: MoveRequest) -> bool:
     """Provide the new topic and its Deployment. Return False if the spec names the bound topic after all."""
     resource, topic, successor = run.resource, run.parts.topic, run.old.successor
-    found_id, cluster_id = await topic.identify(build_target(resource, request.topic))
-    require_bound_cluster(resource, request, cluster_id)
-    name = request.spare_topic if found_id == run.move.from_topic_id else request.topic
+    found = await topic.identify(build_target(resource, request.topic))
+    require_bound_cluster(resource, request, found.cluster_id)
+    name = choose_topic(resource, request, run.move, found)
     if name != run.move.topic and resource.is_moving:
         await cancel(run)
     if name is None or (name != run.move.topic and run.resource.is_moving):
@@ -91,7 +92,7 @@ async def _prepare(run: MoveRun, request: MoveRequest) -> bool:
     elif name != successor.topic:
         raise MoveBlocked(f"the store has left for {successor} already; name that topic in the spec")
     used_id = successor.topic_id if successor else run.move.topic_id
-    is_used = used_id is not None and (found_id == used_id or name != request.topic)
+    is_used = used_id is not None and (found.id == used_id or name != request.topic)
     times = run.move.unasked_times if is_used else count_unasked_topic(run.move, request, now=run.parts.now())
     binding = await topic.provide_successor(resource, name, used_id=used_id, must_exist=successor is not None)
     if binding.id != run.move.topic_id:

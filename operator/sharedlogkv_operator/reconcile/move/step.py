@@ -188,7 +188,8 @@ class MoveStep:
         if resource.binding is None:
             return resource
         resource = recover_encryption(resource, await self._parts.observer.observe(resource))
-        return await save_move(self._kube, resource, _recover_move(resource, second or {}))
+        resource = await save_move(self._kube, resource, _recover_move(resource, second or {}))
+        return await self.keep_bound_kafka(resource)
 
     async def _read_deployment(self, resource: Resource, name: str) -> JsonObject:
         return await self._kube.get_child("Deployment", resource.identity.namespace, name) or {}

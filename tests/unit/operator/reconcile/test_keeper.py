@@ -214,15 +214,12 @@ async def test_each_deletion_gets_a_whole_day(topic):
     assert await expire(world) == DAY_SECONDS
 
 
-async def test_a_manifest_with_another_topic_leaves_the_pods_alone_and_says_what_to_do():
+async def test_a_manifest_with_another_topic_gets_the_topic_of_the_pods_and_creates_none():
     world = await deleted()
-    before = world.deployment["metadata"]["generation"], list_uids(world)
+    template = world.deployment["spec"]["template"]
     await create_again(world, topic={"name": "demo.other"})
-    assert (world.deployment["metadata"]["generation"], list_uids(world)) == before
-    ready = world.condition("Ready")
-    assert ready.reason == "ChildConflict"
-    for part in ("last copy", "topic.name: demo.store", "topic.moveFrom: id-1", "delete secret store-last-copy"):
-        assert part in ready.message
+    assert (world.status["topic"]["id"], world.deployment["spec"]["template"]) == ("id-1", template)
+    assert "demo.other" not in world.kafka.topics
 
 
 async def test_a_manifest_with_move_from_adopts_the_pods_and_binds_their_topic():
@@ -233,18 +230,6 @@ async def test_a_manifest_with_move_from_adopts_the_pods_and_binds_their_topic()
     assert is_owned(world.deployment, get_identity(world))
     assert was_kept(world.deployment, get_identity(world))
     assert world.deployment["spec"]["template"] == template
-
-
-async def test_move_from_does_not_hand_the_pods_to_a_resource_that_has_bound_an_empty_topic():
-    world = await deleted()
-    template = world.deployment["spec"]["template"]
-    await create_again(world, topic={"name": "demo.other"})
-    world.kube.change_spec("demo", "store", topic={**world.body["spec"]["topic"], "moveFrom": "id-1"})
-    await world.reconcile()
-    assert (world.condition("Ready").reason, world.deployment["spec"]["template"]) == ("ChildConflict", template)
-    world.kube.delete("demo", "store")
-    await create_again(world, uid="third", topic={"name": "demo.other", "moveFrom": "id-1"})
-    assert world.status["topic"]["id"] == "id-1"
 
 
 async def test_a_reclaimed_store_takes_its_pods_along():

@@ -113,6 +113,23 @@ async def test_a_target_with_records_is_refused_and_the_writes_go_on():
 
 
 @in_virtual_time
+async def test_a_rescue_takes_another_name_if_a_topic_with_records_has_replaced_the_bound_one():
+    cluster = ModelCluster()
+    async with cluster.run():
+        kafka = cluster.kafkas[OLD_SERVERS]
+        config, read_end = kafka.topics[TOPIC].config, kafka.read_end_offset
+        kafka.lose_topic(TOPIC)
+        kafka.add_topic(TOPIC, replication_factor=3, config=config)
+
+        async def read_end_offset(name):
+            return 1 if name == TOPIC else await read_end(name)
+
+        kafka.read_end_offset = read_end_offset
+        await move(cluster, topic={"moveFrom": FIRST_ID})
+        assert cluster.status["topic"]["name"] == f"{TOPIC}-rescued-1"
+
+
+@in_virtual_time
 async def test_a_namespace_without_room_gets_the_command_for_a_rescue_in_place():
     cluster = ModelCluster()
     async with cluster.run():

@@ -132,7 +132,10 @@ def build_plan(
         return RescuePlan(_add_remains(earlier, progress, bound, STAYS_PLAIN), file, source, bound, is_in_place=True)
     if not changes and _locate(spec) == bound and _is_topic_gone(progress) and any(c.follows_log for c in seen.copies):
         raise refuse("the replicas read a topic that the operator can't find; check kafka.bootstrapServers")
-    if _locate(wanted) == bound and not _is_topic_gone(progress):
+    # Only the operator knows whether a topic that has replaced the bound one is empty. In place, the user must say so.
+    is_replaced = progress.find_condition("TopicReady").get("reason") == Reason.TOPIC_REPLACED
+    may_be_used = is_in_place and is_replaced and "name" not in changes.get("topic", {})
+    if _locate(wanted) == bound and (may_be_used or not _is_topic_gone(progress)):
         wanted = _rename(wanted, changes, has_reason=_has_loss(progress, seen) or encryption.needs_new_topic)
     if not is_in_place:
         wanted = apply_patch(wanted, {"topic": {"moveFrom": progress.topic["id"]}})
