@@ -78,6 +78,12 @@ def has_ended(cluster: ModelCluster, case: Case) -> bool:
     return case.spec == ON_LOSS and bool(struck & ENDS_OLD_POD) and is_reported
 
 
+def asks_for_consent(cluster: ModelCluster, case: Case) -> bool:
+    """Return True if a requested rescue has lost an old pod, and waits until a person accepts the risk."""
+    is_risky = case.accident is not None and bool(case.commit) and not ENDS_OLD_POD.isdisjoint(cluster.struck)
+    return is_risky and "the last leader is not among the pods" in cluster.problem
+
+
 def play(name: str, faults: Mapping[int, Fault], seed: int = 0) -> ModelCluster:
     """Run a case to its end, with these faults by the number of their moment."""
     case, cluster = CASES[name], ModelCluster(seed)
@@ -91,8 +97,11 @@ def play(name: str, faults: Mapping[int, Fault], seed: int = 0) -> ModelCluster:
             await cluster.wait(case.delay_seconds)
             cluster.arm(faults)
             cluster.commit(**case.commit)
-            await cluster.wait_until(lambda: has_ended(cluster, case), "the end of the move")
+            await cluster.wait_until(lambda: has_ended(cluster, case) or asks_for_consent(cluster, case), "an end")
             cluster.disarm()
+            if asks_for_consent(cluster, case):
+                cluster.commit(topic={**case.commit["topic"], "allowDataLoss": True})
+            await cluster.wait_until(lambda: has_ended(cluster, case), "the end of the move")
             await cluster.wait(10)
             assert has_ended(cluster, case)
 
