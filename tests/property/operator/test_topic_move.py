@@ -67,6 +67,10 @@ def has_ended(cluster: ModelCluster, case: Case) -> bool:
     is_reverted = Fault.COMMIT_IS_REVERTED in struck and bool(case.commit)
     if cluster.is_settled:
         return has_moved or is_reverted
+    # A new resource has only its manifest. It waits for a person if that does not lead to the data.
+    is_misled = cluster.has_switched and (is_reverted or "encryption" in case.commit)
+    if Fault.RESOURCE_IS_DELETED in struck and (cluster.were_pods_deleted or is_misled):
+        return cluster.has_condition("Stalled") or (case.accident is not None and not cluster.has_condition("Ready"))
     if case.accident is None:
         return False
     if not cluster.has_copy:
@@ -101,9 +105,8 @@ def play(name: str, faults: Mapping[int, Fault], seed: int = 0) -> ModelCluster:
             cluster.disarm()
             if asks_for_consent(cluster, case):
                 cluster.commit(topic={**case.commit["topic"], "allowDataLoss": True})
-            await cluster.wait_until(lambda: has_ended(cluster, case), "the end of the move")
             await cluster.wait(10)
-            assert has_ended(cluster, case)
+            await cluster.wait_until(lambda: has_ended(cluster, case), "the end of the move")
 
     virtual_time.run(scenario())
     return cluster

@@ -28,7 +28,8 @@ class DeploymentController:
         self._numbers = itertools.count(1)
 
     def sync(self) -> None:
-        """Take one step for each Deployment, and delete the pods of deleted Deployments."""
+        """Collect the objects whose owners are gone, and take one step for each Deployment."""
+        self._collect_garbage()
         deployments = {each["metadata"]["uid"]: each for each in list_deployments(self._kube)}
         for replica_set in [each for each in self._kube.replica_sets if _get_owner(each) not in deployments]:
             for pod in self._list_pods(replica_set):
@@ -41,6 +42,18 @@ class DeploymentController:
         """Begin the pod's termination."""
         deadline = self._now() + timedelta(seconds=TERMINATION_GRACE_SECONDS)
         pod["metadata"].setdefault("deletionTimestamp", deadline.isoformat())
+
+    def _collect_garbage(self) -> None:
+        """Drop the references to deleted owners. A pass may have written them after the deletion."""
+        kube = self._kube
+        uids = {each["metadata"].get("uid") for each in (*kube.resources.values(), *kube.secrets.values())}
+        for child in [*kube.children.values(), *kube.secrets.values()]:
+            owners = child["metadata"].get("ownerReferences", [])
+            existing = [owner for owner in owners if owner["uid"] in uids]
+            if owners and not existing:
+                kube.remove(child, orphan=False)
+            elif existing != owners:
+                child["metadata"]["ownerReferences"] = existing
 
     def _sync_deployment(self, deployment: Manifest) -> None:
         spec, metadata = deployment["spec"], deployment["metadata"]

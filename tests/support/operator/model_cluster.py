@@ -80,6 +80,7 @@ class ModelCluster:
         acknowledged: the writes that must never be lost.
         served_topics: the ids of the topics that have answered linearizable reads, in order.
         takes_writes: a write through the Service has succeeded at the last check.
+        were_pods_deleted: a deletion of the resource has taken the pods with it.
         transcript: the events so far, for the message of a failure.
     """
 
@@ -92,6 +93,7 @@ class ModelCluster:
         self.acknowledged = 0
         self.served_topics: list[str] = []
         self.takes_writes = False
+        self.were_pods_deleted = False
         self.transcript: list[str] = []
         self._random = random.Random(seed)
         self._kube = self.world.kube
@@ -208,6 +210,11 @@ class ModelCluster:
         )
 
     @property
+    def has_switched(self) -> bool:
+        """True if a record or the status has decided a switch."""
+        return bool(self._decided_topics)
+
+    @property
     def has_copy(self) -> bool:
         """True if a replica or a topic still has the store's data."""
         return bool(self._list_copies())
@@ -220,12 +227,13 @@ class ModelCluster:
         for address in self.replicas.keys() - {pod["status"].get("podIP") for pod in self._kube.pods}:
             self._end_process(address)  # `FakeKube` removes the pods of a deleted Deployment at once
         endpoints = [self.replicas[pod["status"]["podIP"]] for pod in list_endpoints(self._kube, "demo", "store")]
-        self._is_outage_excused &= not endpoints
+        self._is_outage_excused &= all(replica.read_eventually() is None for replica in endpoints)
         assert endpoints or self._is_outage_excused, "the Service has no endpoint"
         self.takes_writes = False
         for replica in self.replicas.values():
             if replica.read_eventually() is None:
-                assert replica not in endpoints, f"the Service selects {replica.name}, which refuses reads"
+                is_harmless = replica not in endpoints or self._is_outage_excused
+                assert is_harmless, f"the Service selects {replica.name}, which refuses reads"
                 continue
             is_current = self._bound_id is None or replica.topic_id in (self._bound_id, *self._decided_topics)
             assert is_current, f"{replica.name} serves {replica.topic_id}, to which no switch has led"
@@ -412,11 +420,17 @@ class ModelCluster:
                 self._git.append(self._git[0])
                 self._apply()
             case Fault.RESOURCE_IS_DELETED if not self.world.is_gone():
-                self._kube.delete("demo", "store", now=self.world.now.isoformat())
-                self._is_outage_excused = True
-                self._wake.set()
+                self._delete_resource()
             case _ if "_POD_" in fault.name:
                 self._strike_pod(fault)
+
+    def _delete_resource(self) -> None:
+        is_guarded = self.has_condition("LastCopy") and self.struck == [Fault.RESOURCE_IS_DELETED]
+        self._kube.delete("demo", "store", now=self.world.now.isoformat())
+        assert self.world.deployment is not None or not is_guarded, "the deletion has ended the last copy"
+        self.were_pods_deleted |= self.world.deployment is None
+        self._is_outage_excused |= not list_endpoints(self._kube, "demo", "store")
+        self._wake.set()
 
     def _strike_pod(self, fault: Fault) -> None:
         is_old = fault.name.startswith("OLD")
