@@ -29,13 +29,18 @@ async def expect_finished_move(store: GitStore, value: str) -> None:
 
 async def test_the_canary_of_a_halted_upgrade_keeps_serving(store: GitStore) -> None:
     await store.create()
+    working_image = store.world.config.replica_image
     store.world.restart_operator(replica_image=MISSING_IMAGE)
     await store.wait_for("UpgradeHalted", status="True")
     async with store.expect_no_missed_read():
-        await store.try_rescue("--topic", f"{store.topic}-2")
-        assert store.move, "the rescue must have begun"
+        request_move(store)
+        await store.wait_until(lambda: store.status["topic"]["name"] == f"{store.topic}-2", "the new topic")
+        await store.wait_for_passes()
         assert await store.get() == FIRST_VALUE
         await store.put("blue")
+        print(store._describe())
+        store.world.restart_operator(replica_image=working_image)
+        await expect_finished_move(store, "blue")
 
 
 async def test_a_move_waits_while_its_pods_are_refused(store: GitStore) -> None:

@@ -274,6 +274,8 @@ class ModelCluster:
     def _apply(self) -> None:
         spec = copy.deepcopy(self._git[-1])
         if self.world.is_gone():
+            if self.were_pods_deleted and not self.has_copy and "moveFrom" not in spec["topic"]:
+                self.acknowledged, self._bound_id = 0, None  # nothing tells this store from a new one
             self._kube.put(build_resource_body(spec=spec, metadata={"uid": f"store-{next(self._numbers)}"}))
         elif self.world.body["spec"] != spec:
             self.world.body["spec"].clear()

@@ -49,6 +49,7 @@ class State:
     is_stop_recorded: bool = False
     successor: Successor | None = None
     owner: str | None = None
+    is_encrypted: bool = False
     last_leader: str | None = None
     term: int = 0
     position: int = 0
@@ -103,6 +104,7 @@ class ModelReplica:
         self._is_moving_in = "--moving-in=true" in arguments or variables.get("SLKV_REPLICA_MOVING_IN") == "true"
         self._has_served = False
         self._is_lost = False
+        self._refusal: str | None = None
         self._stop_request: bool | None = None  # until the log has it
         self._decided: Successor | None = None
 
@@ -145,6 +147,9 @@ class ModelReplica:
         self._is_lost |= not self.kafka.is_down and self.log is None
         if (log := self.log) is None:
             return
+        if log.state.owner is not None and log.state.is_encrypted != (self.key_name is not None):
+            self._refusal = "TopicEncrypted" if log.state.is_encrypted else "TopicNotEncrypted"
+            return
         self.state = log.state
         self._has_served |= log.state.successor is None
         self._append_requests()
@@ -153,7 +158,8 @@ class ModelReplica:
         elif log.leader is None:
             log.leader = self
             restore = "Awaited" if self.is_restoring and log.state.restore == "None" else log.state.restore
-            self._append(owner=self._owner, last_leader=self.name, term=log.state.position, restore=restore)
+            self._append(owner=self._owner, is_encrypted=self.key_name is not None)
+            self._append(last_leader=self.name, term=log.state.position, restore=restore)
 
     def resign(self) -> None:
         """Give up the leadership, as at the end of the process."""
@@ -214,7 +220,7 @@ class ModelReplica:
             common["encryption"] = KeysStatus(key, (key,), (key,) if self.state and self.state.owner else ())
         if (state := self.state) is None:
             reason = "LogRefused" if self._is_lost else "LogUnavailable" if self.unavailable_seconds else "Starting"
-            return build_replica_status(reason, **common)
+            return build_replica_status(self._refusal or reason, **common)
         leader = self._leader if self.successor is None else None
         warnings = {Reason.TOPIC_LOST: self._is_lost, Reason.WRITES_STOPPED: self._is_stopped and not self.successor}
         owner = state.owner and state.owner + (LEFT_SUFFIX if state.successor else "")
