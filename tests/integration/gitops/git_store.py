@@ -136,12 +136,13 @@ class GitStore:
         await asyncio.to_thread(self._kafka.delete_topic, self.topic)
 
     async def lose_topic(self, *, is_created_again: bool = False) -> None:
-        """Delete the first topic, and wait until the operator holds the pods."""
+        """Delete the first topic, and wait until the operator and the replicas have noticed it."""
         await self.delete_topic()
         if is_created_again:
             config = build_topic_config(build_resource(spec=self._git).spec.topic)
             await asyncio.to_thread(self._kafka.create_topic, self.topic, config=config)
         await self.wait_for("TopicReady", reason="TopicReplaced" if is_created_again else "TopicLost")
+        await self.wait_for("Available", reason="TopicLost")
         await self.wait_for("LastCopy", status="True")
 
     # The plugin, and clients.

@@ -38,7 +38,6 @@ async def test_the_canary_of_a_halted_upgrade_keeps_serving(store: GitStore) -> 
         await store.wait_for_passes()
         assert await store.get() == FIRST_VALUE
         await store.put("blue")
-        print(store._describe())
         store.world.restart_operator(replica_image=working_image)
         await expect_finished_move(store, "blue")
 

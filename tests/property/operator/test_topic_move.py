@@ -27,6 +27,7 @@ FIRST_ID = "id-1"
 ON_LOSS = {"topic": {"onLoss": "Rescue"}}
 TO_NEW_KAFKA = {"kafka": {"bootstrapServers": NEW_SERVERS}, "topic": {"moveFrom": FIRST_ID}}
 ENDS_OLD_POD = {Fault.OLD_POD_RESTARTS, Fault.OLD_POD_IS_DELETED}
+EACH_FAULT = pytest.mark.parametrize("fault", Fault, ids=lambda fault: fault.name.lower())
 
 
 def lose_topic(cluster: ModelCluster) -> None:
@@ -69,7 +70,9 @@ def has_ended(cluster: ModelCluster, case: Case) -> bool:
         return has_moved or is_reverted
     # A new resource has only its manifest. It waits for a person if that does not lead to the data.
     is_misled = cluster.has_switched and (is_reverted or "encryption" in case.commit)
-    if Fault.RESOURCE_IS_DELETED in struck and (cluster.were_pods_deleted or is_misled):
+    lacks_old_data = all(each.state is None for each in cluster.replicas.values() if each.topic_id == FIRST_ID)
+    has_lost_pods = cluster.were_pods_deleted or (case.accident is not None and lacks_old_data and not has_moved)
+    if Fault.RESOURCE_IS_DELETED in struck and (has_lost_pods or is_misled):
         return cluster.has_condition("Stalled") or (case.accident is not None and not cluster.has_condition("Ready"))
     if case.accident is None:
         return False
@@ -128,6 +131,7 @@ def list_step_moments(name: str) -> list[int]:
 
 
 def play_random_faults(name: str, seed: int) -> None:
+    """Run a case with two to five faults. The first strikes at a step, and the others at any later call."""
     chance = random.Random(f"{name} {seed}")
     first = chance.choice(list_step_moments(name))
     numbers = [first, *(first + 1 + int(chance.expovariate(1 / 100)) for _ in range(chance.randint(1, 4)))]
@@ -144,17 +148,39 @@ def test_a_move_without_faults_creates_one_topic_and_serves_from_it(name: str) -
     )
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("fault", Fault, ids=lambda fault: fault.name.lower())
+@EACH_FAULT
+@pytest.mark.parametrize(
+    ("name", "moment"), [("kafka", "before leave"), ("name", "after leave"), ("lost-topic", "before leave")]
+)
+def test_a_move_survives_one_fault_at_the_switch(name: str, moment: str, fault: Fault) -> None:
+    play(name, {list_moments(name).index(moment): fault})
+
+
+@pytest.mark.parametrize("name", ["name", "lost-topic"])
+def test_a_resource_that_is_deleted_at_the_commit_does_not_start_empty(name: str) -> None:
+    cluster = play(name, {0: Fault.RESOURCE_IS_DELETED})
+    assert cluster.were_pods_deleted
+    assert cluster.served_topics == [FIRST_ID]
+
+
 @pytest.mark.parametrize("name", CASES)
+def test_a_move_survives_several_faults(name: str) -> None:
+    for seed in range(4):
+        play_random_faults(name, seed)
+
+
+@pytest.mark.slow
+@EACH_FAULT
+@pytest.mark.parametrize("name", ["kafka", "on-loss"])
 def test_a_move_survives_one_fault_at_each_step(name: str, fault: Fault) -> None:
     for number in list_step_moments(name):
         play(name, {number: fault}, seed=number)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CASES)
-def test_a_move_survives_several_faults(name: str) -> None:
-    for seed in range(5):
+def test_a_move_survives_many_combinations_of_faults(name: str) -> None:
+    for seed in range(4, 100):
         play_random_faults(name, seed)
 
 
