@@ -52,6 +52,7 @@ async def test_a_resource_that_is_created_again_does_not_serve_the_topic_that_it
     assert await store.get() == "blue"
 
 
+@pytest.mark.slow
 async def test_a_store_takes_writes_after_a_move_to_a_topic_that_kafka_refuses(store: GitStore) -> None:
     await store.create()
     patch = json.dumps({"topic": {"replicationFactor": 5}})

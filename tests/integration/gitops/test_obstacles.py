@@ -42,6 +42,7 @@ async def test_the_canary_of_a_halted_upgrade_keeps_serving(store: GitStore) -> 
         await expect_finished_move(store, "blue")
 
 
+@pytest.mark.slow
 async def test_a_move_waits_while_its_pods_are_refused(store: GitStore) -> None:
     await store.create()
     store.controller.find_refusal = lambda _: "maximum memory usage per Container is 128Mi"
@@ -63,6 +64,7 @@ async def test_a_rescue_does_not_wait_for_a_pod_on_a_dead_node(store: GitStore) 
     assert dead["metadata"]["name"] in store.pod_names
 
 
+@pytest.mark.slow
 async def test_a_store_keeps_its_writes_if_no_replica_can_lead_on_the_new_kafka(
     store: GitStore, kafka_cluster: KafkaCluster
 ) -> None:
@@ -75,6 +77,7 @@ async def test_a_store_keeps_its_writes_if_no_replica_can_lead_on_the_new_kafka(
             await expect_failed_move(store, "InitProducerId")
 
 
+@pytest.mark.slow
 async def test_a_store_above_its_size_limit_keeps_serving(store: GitStore) -> None:
     await store.create()
     for number in range(5):

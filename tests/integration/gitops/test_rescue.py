@@ -52,6 +52,7 @@ async def test_a_rescue_uses_the_topic_that_is_back_empty(store: GitStore) -> No
         await expect_rescued(store)
 
 
+@pytest.mark.slow
 async def test_a_rescue_works_although_a_policy_refuses_its_budget(
     store: GitStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -63,6 +64,7 @@ async def test_a_rescue_works_although_a_policy_refuses_its_budget(
     assert refused
 
 
+@pytest.mark.slow
 async def test_a_cancellation_that_cannot_end_does_not_block_a_rescue(store: GitStore) -> None:
     await store.create()
     assert (await store.request("POST", "/writes/stop", port=names.ADMIN_PORT)).status == HTTPStatus.ACCEPTED
@@ -73,6 +75,7 @@ async def test_a_cancellation_that_cannot_end_does_not_block_a_rescue(store: Git
     await expect_rescued(store)
 
 
+@pytest.mark.slow
 async def test_a_sync_leaves_the_writes_to_a_rescued_leaderless_store(store: GitStore) -> None:
     await store.create(writeMode="Leaderless")
     await store.lose_topic()
