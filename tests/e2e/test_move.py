@@ -29,7 +29,7 @@ from tests.e2e.test_memory_growth import GROWING, write_mebibyte
 from tests.e2e.test_upgrade_halt import HELM_OPTIONS, upgrade
 from tests.support.cluster.backups import await_reason
 from tests.support.cluster.breakage import Fault
-from tests.support.cluster.kubectl import condition_of
+from tests.support.cluster.kubectl import Pod, condition_of
 from tests.support.cluster.store import Store
 from tests.support.log.kafka import KafkaCluster
 from tests.support.log.secured_kafka import LEADER_RIGHT, LEAST_RIGHTS, SecuredKafka
@@ -69,6 +69,13 @@ def await_condition(store: Store, type_: str, *, holds: bool = True) -> None:
         return True
 
     wait_until(is_reached, what=f"{type_} is {holds}", timeout_seconds=MOVE_SECONDS, every_seconds=0.5)
+
+
+def await_end(store: Store, pods: list[Pod]) -> None:
+    def have_ended() -> bool:
+        return {pod.uid for pod in pods}.isdisjoint(pod.uid for pod in store.pods())
+
+    wait_until(have_ended, what="the old pods end", timeout_seconds=MOVE_SECONDS, every_seconds=0.5)
 
 
 def test_a_store_in_use_moves_to_another_kafka_and_then_rescues_itself(store: Store, flux: Flux, tmp_path: Path):
@@ -125,7 +132,7 @@ def test_flux_keeps_the_fields_of_the_plugin(store: Store, flux: Flux, tmp_path:
     topic = store.get()["spec"]["topic"]
     assert (topic["name"], topic["moveFrom"], read_bound_topic(store)["name"]) == (name, leaving, name)
     await_condition(store, "ManifestOutdated")
-    flux.commit(topic={"name": name})
+    flux.commit(topic={"name": name, "moveFrom": leaving})
     await_condition(store, "ManifestOutdated", holds=False)
 
 
@@ -169,14 +176,15 @@ def test_a_deleted_resource_comes_back_with_its_last_copy(store: Store, flux: Fl
 
 def test_the_canary_of_a_halted_upgrade_moves_without_a_missed_read(store: Store, flux: Flux) -> None:
     flux.commit()
-    keys = fill(store, 100)
+    keys, pods = fill(store, 100), store.pods()
     with missing_no_read(store):
         upgrade(store.cluster, "localhost/sharedlogkv-variant:typo")
         try:
             await_condition(store, "UpgradeHalted")
             leaving = commit_move(flux)
-            await_problem(store, "Image")
-            await_writes(store)
+            await_end(store, pods)
+            await_writes(store)  # The pods of the second Deployment have the image that works.
+            assert read_bound_topic(store)["name"] == f"{store.topic}-next"
         finally:
             store.cluster.helm("rollback", RELEASE, *HELM_OPTIONS, seconds=320)
         await_step(store, Step.DONE, leaving=leaving)
@@ -246,9 +254,9 @@ def test_a_store_that_lacks_an_acl_moves_without_a_missed_read(store: Store, flu
 
 def test_a_store_above_its_size_limit_moves_without_a_missed_read(store: Store, flux: Flux) -> None:
     flux.commit()
-    keys, pods = fill(store, 20_000), set(store.pods())
+    keys, pods = fill(store, 20_000), store.pods()
     flux.commit(maxBytes="1Mi")
-    wait_until(lambda: not pods & set(store.pods()), what="all pods have the limit", timeout_seconds=MOVE_SECONDS)
+    await_end(store, pods)
     await_reason(store, "Available", "StoreFull")
     with missing_no_read(store):
         leaving = commit_move(flux, maxBytes="1Mi")
