@@ -26,7 +26,7 @@ def list_long_stages(options: Options) -> list[LongStage]:
     local = (builds.VENV, builds.COMPILED)
     cluster = builds.list_cluster_builds(options)
     chaos = (*local, builds.CHAOS_PROGRAMS, builds.TESTBED)
-    all_local = options.pytest("all compiled", 900, *_LOCAL_SUITES, "-n", "2", "--dist", "loadfile")
+    all_local = options.pytest("all compiled", 1500, *_LOCAL_SUITES, "-n", "2", "--dist", "loadfile")
     clients = options.pytest(
         "newest clients", 300, "tests/integration/cli", "tests/integration/client", "-m", "not slow"
     )

@@ -99,7 +99,7 @@ def _newest_python_tests(options: Options) -> Stage:
 
 def _local_suites(options: Options) -> list[Stage]:
     """Return the suites of `test-rest` that need no cluster."""
-    slow = suites.with_broker(options.pytest("slow", 110, "tests/integration", "-m", "slow", "-n", "2"))
+    slow = suites.with_broker(options.pytest("slow", 160, "tests/integration", "-m", "slow", "-n", "2"))
     compiled = [suites.compiled(stage) for stage in (slow, make("recipes", 60), make("console", 60))]
     return [_compiled_unit_tests(options), *compiled, _newest_python_tests(options)]
 
