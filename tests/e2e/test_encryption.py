@@ -26,6 +26,7 @@ from tools.testbed.layout import CLIENT_IP, Instance
 pytestmark = [pytest.mark.slow, pytest.mark.faults, pytest.mark.timeout(900)]
 
 RESCUE = ("rescue", "--yes")
+IN_PLACE = (*RESCUE, "--in-place")
 SECRET = "topic-keys"
 FILE_SECRET = "orders-rescue-key"
 KEYS = {name: base64.b64encode(secrets.token_bytes(32)).decode() for name in ("first", "second", "third")}
@@ -143,7 +144,8 @@ def test_a_new_key_a_key_removed_too_early_and_a_deleted_secret_lose_no_write(st
 
         delete_secret(store)
         await_advice(store, "EncryptionKeyMissing", "first", "second", SECRET)
-        assert f"the Secret {SECRET} does not exist" in plugin.fail(*RESCUE)
+        assert SECRET in plugin.fail(*RESCUE)
+        plugin.run("rescue", "--cancel")
         workload.await_writes()
         applied = read_applied(store, pods)
 
@@ -160,8 +162,6 @@ def test_a_plain_store_is_encrypted_despite_interruptions_and_retires_a_key(stor
     planted, pods = plant(store), store.await_pods(3)
     with Workload(store) as workload:
         change_spec(store, encryption=with_key("first"))
-        keep_keys(store, "second")
-        assert "has no entry 'first'" in plugin.fail(*RESCUE)
         keep_keys(store, "first")
         await_advice(store, "NewTopicNeeded", "kubectl slkv rescue orders")
         assert "becomes encrypted" in plugin.run("rescue", "--dry-run")["encryption"][0]
@@ -169,13 +169,13 @@ def test_a_plain_store_is_encrypted_despite_interruptions_and_retires_a_key(stor
         workload.await_writes()
         assert find_texts(planted, list_segments(store)) == planted
 
-        plugin.interrupt(*RESCUE, at="verified")
+        plugin.interrupt(*IN_PLACE, at="verified")
         plugin.run("rescue", "--cancel")
         workload.await_writes()
         workload.check_reads()
         applied = read_applied(store, pods)
         for step in ("verified", "waiting for the new pods"):
-            plugin.interrupt(*RESCUE, at=step, by=signal.SIGKILL)
+            plugin.interrupt(*IN_PLACE, at=step, by=signal.SIGKILL)
             assert not find_texts(planted, plugin.folder.rglob("*"))
         assert f"the old topic {store.topic} at" in plugin.run(*RESCUE)["remainingSteps"][-1]
         workload.await_writes()
@@ -183,6 +183,8 @@ def test_a_plain_store_is_encrypted_despite_interruptions_and_retires_a_key(stor
 
         keep_keys(store, "first", "second")
         change_spec(store, encryption=with_key("second"))
+        await_needed_keys(store, "first", "second")
+        store.await_pods(3)
         assert "remove the key 'first'" in plugin.run(*RESCUE)["remainingSteps"][-1]
         keep_keys(store, "second")
         await_needed_keys(store, "second")
@@ -202,7 +204,7 @@ def test_a_store_whose_keys_are_only_in_memory_gets_a_new_key_or_a_plain_topic(s
         keep_keys(store, "second")
         change_spec(store, encryption=with_key("second"))
         await_advice(store, "EncryptionKeyMissing", "first")
-        plugin.interrupt(*RESCUE, at="waiting for the new pods")
+        plugin.interrupt(*IN_PLACE, at="waiting for the new pods")
         keep_keys(store, "third")  # the new key is lost too, while the file is the only copy
         change_spec(store, encryption=with_key("third"))
         plugin.run(*RESCUE)

@@ -126,11 +126,16 @@ def test_flux_keeps_the_fields_of_the_plugin(store: Store, flux: Flux, tmp_path:
 
     leaving = read_bound_topic(store)["id"]
     with missing_no_read(store):
+        kubectl(store, "create quota room-for-none --hard=pods=3")  # so that the move waits for some syncs
+        assert "quota" in plugin.fail("rescue", "--yes", f"--topic={name}")
+        flux.await_syncs()
+        assert store.get()["spec"]["topic"]["moveFrom"] == leaving
+        kubectl(store, "delete quota room-for-none")
+        await_step(store, Step.DONE, leaving=leaving)
         plugin.run("rescue", "--yes", f"--topic={name}")
         flux.await_syncs()
         check_keys(store, keys)
-    topic = store.get()["spec"]["topic"]
-    assert (topic["name"], topic["moveFrom"], read_bound_topic(store)["name"]) == (name, leaving, name)
+    assert store.get()["spec"]["topic"]["name"] == read_bound_topic(store)["name"] == name
     await_condition(store, "ManifestOutdated")
     flux.commit(topic={"name": name, "moveFrom": leaving})
     await_condition(store, "ManifestOutdated", holds=False)
@@ -260,7 +265,7 @@ def test_a_store_above_its_size_limit_moves_without_a_missed_read(store: Store, 
     await_reason(store, "Available", "StoreFull")
     with missing_no_read(store):
         leaving = commit_move(flux, maxBytes="1Mi")
-        await_problem(store, "full")
+        await_problem(store, "maxBytes")
         flux.commit(topic={"name": f"{store.topic}-next", "moveFrom": leaving})
         await_step(store, Step.DONE, leaving=leaving)
         check_keys(store, keys)

@@ -1,4 +1,4 @@
-"""`kubectl slkv rescue` brings all data of the replicas into a new topic, after a loss and in a healthy store."""
+"""`kubectl slkv rescue --in-place` brings all data into a new topic, after a loss and in a healthy store."""
 
 import json
 import os
@@ -23,7 +23,7 @@ from tools.testbed.layout import CLIENT_IP, Instance, broker_name
 pytestmark = [pytest.mark.slow, pytest.mark.faults, pytest.mark.timeout(900)]
 
 KEYS = 100_000
-RESCUE = ("rescue", "--yes")
+RESCUE = ("rescue", "--in-place", "--yes")
 
 
 @pytest.fixture
