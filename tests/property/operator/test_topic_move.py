@@ -68,11 +68,10 @@ def has_ended(cluster: ModelCluster, case: Case) -> bool:
     is_reverted = Fault.COMMIT_IS_REVERTED in struck and bool(case.commit)
     if cluster.is_settled:
         return has_moved or is_reverted
-    # A new resource has only its manifest. It waits for a person if that does not lead to the data.
-    is_misled = cluster.has_switched and (is_reverted or "encryption" in case.commit)
+    # Without its pods, a new resource has only its manifest. It waits for a person if that does not lead to the data.
     lacks_old_data = all(each.state is None for each in cluster.replicas.values() if each.topic_id == FIRST_ID)
     has_lost_pods = cluster.were_pods_deleted or (case.accident is not None and lacks_old_data and not has_moved)
-    if Fault.RESOURCE_IS_DELETED in struck and (has_lost_pods or is_misled):
+    if Fault.RESOURCE_IS_DELETED in struck and has_lost_pods:
         return cluster.has_condition("Stalled") or (case.accident is not None and not cluster.has_condition("Ready"))
     if case.accident is None:
         return False

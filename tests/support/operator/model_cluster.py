@@ -210,11 +210,6 @@ class ModelCluster:
         )
 
     @property
-    def has_switched(self) -> bool:
-        """True if a record or the status has decided a switch."""
-        return bool(self._decided_topics)
-
-    @property
     def has_copy(self) -> bool:
         """True if a replica or a topic still has the store's data."""
         return bool(self._list_copies())
