@@ -109,7 +109,7 @@ spec:
                 has(oldSelf.status) && (has(oldSelf.status.rescue) && oldSelf.status.rescue.state == 'Holding' ||
                 has(oldSelf.status.topic) && (has(oldSelf.status.topic.rescued) ||
                 has(self.spec.topic.name) && self.spec.topic.name == oldSelf.status.topic.name))
-              message: spec.topic.name is immutable, unless spec.topic.moveFrom has the id in status.topic.id
+              message: spec.topic.name is immutable; to move the store, also set spec.topic.moveFrom to status.topic.id
           properties:
             apiVersion:
               type: string
@@ -507,8 +507,8 @@ spec:
                       type: string
                       description: >-
                         Id of the topic to leave, from status.topic.id. The store then moves to the topic, the Kafka
-                        and the encryption of this spec, or rescues its data after a loss. Another id has no effect, so
-                        the field may stay.
+                        and the encryption of this spec, or rescues its data after a loss. Another id moves nothing, so
+                        the field may stay. A new resource with this field starts empty only with allowDataLoss.
                       maxLength: 64
                     onLoss:
                       type: string
@@ -2357,6 +2357,9 @@ spec:
                     topicCreated:
                       type: boolean
                       description: True if the operator has created it.
+                    encryptionKey:
+                      type: string
+                      description: Name of the key with which it was begun.
                     keys:
                       type: integer
                       format: int64
@@ -2365,9 +2368,9 @@ spec:
                       type: integer
                       format: int64
                       description: Number of copied keys.
-                    content:
+                    contentHash:
                       type: string
-                      description: Digest of the verified copy.
+                      description: Hash of the verified copy.
                     problem:
                       type: string
                       description: The reason why the move does not go on.
@@ -2375,17 +2378,17 @@ spec:
                       type: integer
                       format: int32
                       description: Number of failed copies. Each lengthens the pause before the next one.
-                    failureTime:
+                    stopTime:
                       type: string
                       format: date-time
-                      description: Time of the last failed copy.
+                      description: Time of the last stop of the writes, or of the failure that has ended it.
                     failedGeneration:
                       type: integer
                       format: int64
-                      description: Generation of the spec at that time. A new one is tried at once.
-                    unaskedTimes:
+                      description: Generation of the spec at the last failure. A new one is tried at once.
+                    automaticRescueTimes:
                       type: array
-                      description: The times at which onLoss has created a topic within the last day.
+                      description: The times of the automatic rescues within the last day.
                       items:
                         type: string
                         format: date-time

@@ -3390,8 +3390,9 @@ spec:
                   moveFrom:
                     description: Id of the topic to leave, from status.topic.id. The
                       store then moves to the topic, the Kafka and the encryption
-                      of this spec, or rescues its data after a loss. Another id has
-                      no effect, so the field may stay.
+                      of this spec, or rescues its data after a loss. Another id moves
+                      nothing, so the field may stay. A new resource with this field
+                      starts empty only with allowDataLoss.
                     maxLength: 64
                     type: string
                   name:
@@ -3729,25 +3730,31 @@ spec:
               move:
                 description: The latest move to another topic.
                 properties:
+                  automaticRescueTimes:
+                    description: The times of the automatic rescues within the last
+                      day.
+                    items:
+                      format: date-time
+                      type: string
+                    type: array
                   bootstrapServers:
                     description: Kafka of the new topic.
                     type: string
-                  content:
-                    description: Digest of the verified copy.
+                  contentHash:
+                    description: Hash of the verified copy.
                     type: string
                   copiedKeys:
                     description: Number of copied keys.
                     format: int64
                     type: integer
+                  encryptionKey:
+                    description: Name of the key with which it was begun.
+                    type: string
                   failedGeneration:
-                    description: Generation of the spec at that time. A new one is
-                      tried at once.
+                    description: Generation of the spec at the last failure. A new
+                      one is tried at once.
                     format: int64
                     type: integer
-                  failureTime:
-                    description: Time of the last failed copy.
-                    format: date-time
-                    type: string
                   failures:
                     description: Number of failed copies. Each lengthens the pause
                       before the next one.
@@ -3775,6 +3782,11 @@ spec:
                     - Done
                     - Cancelled
                     type: string
+                  stopTime:
+                    description: Time of the last stop of the writes, or of the failure
+                      that has ended it.
+                    format: date-time
+                    type: string
                   topic:
                     description: Name of the new topic.
                     type: string
@@ -3784,13 +3796,6 @@ spec:
                   topicId:
                     description: Id of the new topic, once it exists.
                     type: string
-                  unaskedTimes:
-                    description: The times at which onLoss has created a topic within
-                      the last day.
-                    items:
-                      format: date-time
-                      type: string
-                    type: array
                 required:
                 - step
                 - fromTopicId
@@ -4122,8 +4127,8 @@ spec:
             self.spec.encryption.secretName != self.metadata.name + end) && (!has(self.spec.access.users)
             || self.spec.access.users.all(user, !has(user.secretName) || user.secretName
             != self.spec.encryption.secretName))'
-        - message: spec.topic.name is immutable, unless spec.topic.moveFrom has the
-            id in status.topic.id
+        - message: spec.topic.name is immutable; to move the store, also set spec.topic.moveFrom
+            to status.topic.id
           rule: '(has(self.spec.topic.name) ? self.spec.topic.name : '''') == (has(oldSelf.spec.topic.name)
             ? oldSelf.spec.topic.name : '''') || has(self.spec.topic.moveFrom) ||
             has(oldSelf.spec.topic.moveFrom) || has(oldSelf.status) && (has(oldSelf.status.rescue)

@@ -292,7 +292,8 @@ class Reason(StrEnum):
     MOVING = Row("Moving", Kind.CHANGE, table=Table.BACKUPS,
         advice="Wait for [the move](moving.md#move-to-another-topic). `status.move` has its step.")
     MOVE_FAILED = Row("MoveFailed", Kind.STALL, table=Table.BACKUPS,
-        advice="Solve the problem in the message, or revert the commit. The operator keeps trying.", command=EDIT)
+        advice="Solve the problem in the message; the operator keeps trying. Before the switch, you can revert.",
+        command=EDIT)
     RESCUE_WITHHELD = Row("RescueWithheld", Kind.RISK, table=Table.BACKUPS,
         advice="Check the cause in the message. Then [ask for the rescue](backup.md#rescue-a-store).", command=RESCUE)
     MANIFEST_OUTDATED = Row("ManifestOutdated", Kind.RISK, table=Table.BACKUPS,

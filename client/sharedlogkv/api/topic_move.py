@@ -33,14 +33,15 @@ class MoveStatus(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True
     bootstrap_servers: str
     topic_id: str | None = None
     is_topic_created: bool = msgspec.field(default=False, name="topicCreated")
+    encryption_key: str | None = None
     keys: int | None = None
     copied_keys: int | None = None
-    content: str | None = None
+    content_hash: str | None = None
     problem: str | None = None
+    stop_time: datetime | None = None
     failures: int = 0
-    failure_time: datetime | None = None
     failed_generation: int | None = None
-    unasked_times: Sequence[datetime] = []  # A tuple would never equal the stored status.
+    automatic_rescue_times: Sequence[datetime] = []  # A tuple would never equal the stored status.
 
     def is_leaving(self, bound_id: str) -> bool:
         """Return True if this move is unfinished, and the store is still bound to its old topic."""

@@ -198,13 +198,13 @@ class Reconciler:
             # Deleting, binding or leaving a topic can't be undone, so it must not follow a cached spec.
             return await self._run(namespace, name, fresh=True)
         resource = await self._move.keep_bound_kafka(resource)
-        pause = find_pause(resource)
+        pause = None if resource.is_mid_move else find_pause(resource)
         if not is_deleted and await self._migration.prepare(resource, is_paused=pause is not None):
             return await self._run(namespace, name, fresh=True)
         try:
             if is_deleted:
                 return await self._report(resource, await self._deletion.finalize(resource))
-            if (refusal := self._prefixes.find_refusal(resource)) is not None:
+            if not resource.is_mid_move and (refusal := self._prefixes.find_refusal(resource)) is not None:
                 return await self._refuse(resource, refusal)
             if pause is not None:
                 resource, move = await self._move.plan(resource)

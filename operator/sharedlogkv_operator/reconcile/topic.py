@@ -42,7 +42,11 @@ from sharedlogkv_operator.core.topic.encryption import find_key_obstacle, reset_
 from sharedlogkv_operator.core.topic.first_offset import check_first_offset
 from sharedlogkv_operator.core.topic.last_copy import name_damage
 from sharedlogkv_operator.core.topic.lost_revisions import find_lost_revision
-from sharedlogkv_operator.core.topic.rescue import find_move_obstacle, is_move_requested, is_rescue_target
+from sharedlogkv_operator.core.topic.rescue import (
+    find_in_place_obstacle,
+    is_in_place_switch_requested,
+    is_rescue_target,
+)
 from sharedlogkv_operator.core.topic.reverted_settings import CorrectionLog, describe_reverted
 from sharedlogkv_operator.core.topic.topic import (
     CreateTopic,
@@ -98,13 +102,13 @@ class TopicStep:
         Raises:
             KubeUnavailable, KubeRefused, ResourceGone: the binding can't be written.
         """
-        if not is_move_requested(resource):
+        if not is_in_place_switch_requested(resource):
             return await self._check(resource)
         try:
             return await self._rescue_in_place(resource)
         except MoveBlocked as error:
             resource, outcome = await self._check(resource)
-            return resource, replace(outcome, move_problem=str(error))
+            return resource, replace(outcome, in_place_problem=str(error))
 
     async def identify(self, target: Resource) -> FoundTopic:
         """Return the topic that has the name of `target` now. Raises `MoveBlocked`."""
@@ -156,7 +160,7 @@ class TopicStep:
         """Bind the store to the new topic of its rescue. Raises `MoveBlocked`."""
         former, name = resource.binding, resource.next_topic_name or resource.spec.topic.name
         assert former is not None, "only a bound store is held"
-        if obstacle := find_move_obstacle(resource):
+        if obstacle := find_in_place_obstacle(resource):
             raise MoveBlocked(obstacle)
         binding, target = await self.provide_successor(resource, name), build_target(resource, name)
         replicas = await self._observer.observe(resource)
@@ -352,7 +356,7 @@ async def _require_empty(admin: KafkaAdmin, name: str, *, is_bound: bool) -> Non
     if (end := await admin.read_end_offset(name)) is None:
         raise MoveBlocked(f"no broker tells if topic {name} is empty; check its leader")
     if end or is_bound:
-        raise MoveBlocked(f"topic {name} exists and is not new; name another topic")
+        raise MoveBlocked(f"topic {name} exists and is not new; name another topic, or delete an unused one")
 
 
 async def _require_first_offset(admin: KafkaAdmin, name: str) -> int:

@@ -85,8 +85,8 @@ class WriteEndpoints:
 
     def result_headers(self, request: Request, result: TransactionResult) -> bytes:
         """Return the header lines of a result: token, lag, and whether it repeats an earlier one."""
-        log_id = self._state.token_id
-        state = token_header(log_id, later(result.revision, request.token, log_id)) + lag_header(self._state)
+        token_id = self._state.token_id
+        state = token_header(token_id, later(result.revision, request.token, token_id)) + lag_header(self._state)
         return state + _REPLAYED if result.repeated else state
 
     # --- PUT and DELETE of a key ---

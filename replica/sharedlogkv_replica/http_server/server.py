@@ -29,7 +29,7 @@ class HttpServer:
 
     def __init__(self, state: ServerState) -> None:
         self.state = state
-        self._has_left = False
+        self._has_left = self._is_stopping = False
         state.handler.guard.connections.find_capacity = self._count_affordable_connections
         self._connections: Listener[ServedConnection] = Listener()
         self._sweeper: asyncio.TimerHandle | idle.Timer | None = None
@@ -112,11 +112,11 @@ class HttpServer:
 
     def drain(self) -> None:
         """Close each connection after the next request that it receives. New connections are still accepted."""
-        self.state.draining = True
+        self._is_stopping = self.state.draining = True
 
     def set_left(self, has_left: bool) -> None:  # a listener
         """Send clients to other replicas while the store has left this replica's log. Each sweep ends the streams."""
-        self._has_left = self.state.draining = has_left
+        self._has_left, self.state.draining = has_left, has_left or self._is_stopping
 
     def stop_listening(self) -> None:
         """Accept no more connections. Idempotent."""

@@ -107,7 +107,7 @@ class Moves:
         if page.begin is not None:
             source = replace(page.begin.source, target_log_id=self._replica.log_id)
             while not await self._send(replace(page.begin, source=source, cancels=True)):
-                pass
+                pass  # each step deletes one batch of an earlier copy
         for parts in self._divide(page.parts):
             await self._send(LoadCopy(page.run, parts))
         await self._catch_up()
@@ -125,7 +125,7 @@ class Moves:
             if (item_bytes := len(part.key) + len(part.value or b"")) > limit_bytes:
                 raise RecordTooLarge(
                     f"the key {part.key[:80]!r} has {item_bytes} bytes with its value, and the new store takes "
-                    f"{limit_bytes}; raise maxValueBytes, or max.message.bytes of the new topic"
+                    f"{limit_bytes}; raise --value-limit-bytes, or max.message.bytes of the new topic"
                 )
             size_bytes = overhead_bytes + part.size_bytes
             if step and step_bytes + size_bytes > min(limit_bytes, _STEP_BYTES):

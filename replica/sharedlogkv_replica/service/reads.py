@@ -147,9 +147,9 @@ class Reads:
 
         The map must reach both `token` and `revision`. `ReadWaits.begin` lists the errors.
         """
-        log_id = self._state.token_id
-        if revision is not None and (token is None or (token.log_id == log_id and token.revision < revision)):
-            token = Token(log_id, revision)
+        token_id = self._state.token_id
+        if revision is not None and (token is None or (token.log_id == token_id and token.revision < revision)):
+            token = Token(token_id, revision)
         wait = self._waits.begin(token, options)
         if wait is not None:
             self._counters.read_waits += 1

@@ -70,6 +70,14 @@ async def test_the_topic_name_is_immutable(
         assert "topic.name is immutable" in answer["message"]
 
 
+async def test_the_topic_name_changes_with_move_from_and_back(environment: Environment, namespace: str) -> None:
+    async with connect(environment.kubeconfig) as api:
+        await api.create("SharedLogKV", build_store(namespace))
+        assert (await change(api, namespace, {"topic": {"name": "new", "moveFrom": "id"}}))[0] == 200
+        assert (await change(api, namespace, {"topic": {"name": None, "moveFrom": None}}))[0] == 200
+        assert (await change(api, namespace, {"topic": {"name": "new"}}))[0] == 422
+
+
 @pytest.mark.parametrize(
     ("state", "name", "answer"), [("Holding", "new", 200), ("Restoring", "new", 422), (None, "bound", 200)]
 )

@@ -198,7 +198,8 @@ def build_report(
     standby = {pod["metadata"]["name"] for pod in pods or () if is_standby(pod, resource)}
     statuses = {pod: each for pod, each in statuses.items() if pod not in standby}
     move = find_move(resource)
-    servers = (move and find_bootstrap_servers(pods or ())) or spec["kafka"]["bootstrapServers"]
+    is_leaving = move is not None and move.is_leaving(bound.get("id", ""))
+    servers = (is_leaving and find_bootstrap_servers(pods or ())) or spec["kafka"]["bootstrapServers"]
     ready = [each for each in statuses.values() if each.ready]
     newest = max(ready, key=lambda each: each.store.revision or 0, default=None)
     quotas = [] if newest is None else _sort_quotas(newest.quotas or ())

@@ -97,6 +97,11 @@ def describe_restore(spec: Spec, status: RestoreStatus | None, job: JobView | No
         return None if spec.bootstrap is None else Finding(Reason.RESTORING, text)
     if spec.bootstrap is None or status.manual:
         text = "clients are refused until `slkv restore` has finished; if it was interrupted, run it again"
+        if spec.topic.move_from and not status.manual:
+            text += (
+                f". If instead a move has lost its pods, the topic with the id {spec.topic.move_from} still has the "
+                f"data: delete this resource, and create it from the manifest of before the move"
+            )
         return Finding(Reason.RESTORING, text)
     if job is None:
         return Finding(Reason.RESTORING, "clients are refused until the restore of spec.bootstrap has finished")

@@ -61,7 +61,7 @@ CONDITION_TYPES: Final = {
     "MemoryLimited": "The store needs more memory, and the operator can't add it. Absent otherwise.",
     "CertificateLimited": "Clients can connect, but the certificate needs attention. Absent otherwise.",
     ENCRYPTION_LIMITED: "A key is missing, or the store does not follow `spec.encryption` yet. Absent otherwise.",
-    RESCUE_WITHHELD: "The operator does not rescue the store unasked, despite `topic.onLoss`. Absent otherwise.",
+    RESCUE_WITHHELD: "An automatic rescue is due, but might lose data or fork the store. Absent otherwise.",
     "ManifestOutdated": "The store has moved, and its manifest must follow. Absent otherwise.",
     "ScalingActive": (
         "The operator sets the number of replicas. Only with `autoscaling.mode: BuiltIn`. While it is False for a "

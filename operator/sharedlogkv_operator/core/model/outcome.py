@@ -269,7 +269,7 @@ class Outcome:
         are_pods_held: True if the pods must stay, and no rollout can end one.
         eviction_problem: the reason why such pods can still be evicted.
         is_moving: True if the store is between its old and its new topic, so the pass has not asked Kafka.
-        move_problem: the reason why a rescue has not moved the store to its new topic.
+        in_place_problem: the reason why a rescue has not moved the store to its new topic.
         rescue: the new state of a rescue; None if it stays or has ended.
         is_rescue_over: True if the pass has found that no rescue runs.
         notices: the `STEP_NOTICES` by type. A finding sets the condition, None removes it, and a missing type keeps it.
@@ -305,7 +305,7 @@ class Outcome:
     are_pods_held: bool = False
     eviction_problem: Finding | None = None
     is_moving: bool = False
-    move_problem: str | None = None
+    in_place_problem: str | None = None
     rescue: RescueStatus | None = None
     is_rescue_over: bool = False
     notices: Mapping[str, Finding | None] = field(default_factory=dict)

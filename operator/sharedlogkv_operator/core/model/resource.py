@@ -14,7 +14,7 @@ from typing import Annotated, Final, Literal, Self, TypeVar
 import msgspec
 from msgspec import inspect, structs
 
-from sharedlogkv.api.topic_move import MoveStatus
+from sharedlogkv.api.topic_move import MoveStatus, Step
 from sharedlogkv.inputs.addresses import parse_origin
 from sharedlogkv.inputs.typed import parse_size, parse_word
 from sharedlogkv.kafka.topic_settings import MIN_COMPACTION_LAG
@@ -575,6 +575,11 @@ class Resource(PartialResource):
         """True from the beginning of a move until it has bound the new topic, or is cancelled."""
         move = self.move
         return move is not None and self.binding is not None and move.is_leaving(self.binding.id)
+
+    @property
+    def is_mid_move(self) -> bool:
+        """True while a move has stopped the writes. A pause must wait, or they would stay stopped."""
+        return self.is_moving and self.move is not None and self.move.step is not Step.PREPARING
 
     def bind(self, binding: TopicBinding) -> Self:
         """Return the resource with this binding. A rescued topic has skipped revisions, so it needs a leader."""

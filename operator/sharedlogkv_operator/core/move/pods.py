@@ -5,13 +5,12 @@
 | have a leader | the leader | a fenced record | an incomplete map |
 | are Leaderless, and reach Kafka | the best one | a record | also a silent pod |
 | have lost the topic | the best one | a write of the status | the same |
-| have not written for a minute | the best one | a write of the status | also a last leader that is gone |
+| have had no leader or no Kafka for a minute | the best one | a write of the status | also a last leader that is gone |
 """
 
 from typing import Final, NamedTuple
 
 from sharedlogkv.api.names import Feature
-from sharedlogkv.api.status import ReplicaStatus
 from sharedlogkv_operator.core.errors import MoveBlocked
 from sharedlogkv_operator.core.model.outcome import Replicas
 from sharedlogkv_operator.core.model.resource import Resource, WriteMode
@@ -19,7 +18,7 @@ from sharedlogkv_operator.core.model.starts import REPLAYING
 from sharedlogkv_operator.core.topic.rescue import format_rescue_command
 
 OUTAGE_SECONDS: Final = 60
-"""After this time without a write, the old topic counts as gone. No write stays in doubt for longer."""
+"""After this time without a leader or without Kafka, the old topic counts as gone."""
 
 _STARTING: Final = ("Starting", REPLAYING)
 
@@ -32,7 +31,7 @@ class Source(NamedTuple):
     is_fenced: bool = False
 
 
-def choose_source(resource: Resource, old: Replicas, *, is_asked: bool, leaderless_seconds: float) -> Source | None:
+def choose_source(resource: Resource, old: Replicas, *, is_explicit: bool, no_leader_seconds: float) -> Source | None:
     """Return the source; None while the replicas may still elect a leader, or reach their log again.
 
     Raises:
@@ -46,29 +45,29 @@ def choose_source(resource: Resource, old: Replicas, *, is_asked: bool, leaderle
     writer = find_writer(old)
     if writer is not None and old.maps[writer].complete >= old.maps[best].complete:
         source = Source(writer, is_recorded=True, is_fenced=old.write_mode is WriteMode.LEADER)
-    elif old.maps[best].detached or max(old.log_unavailable_seconds, leaderless_seconds) >= OUTAGE_SECONDS:
+    elif old.maps[best].detached or max(old.log_unavailable_seconds, no_leader_seconds) >= OUTAGE_SECONDS:
         source = Source(best)
     else:
         return None
-    risks = _list_risks(old, source, is_asked=is_asked)
-    if risks and not is_asked:
+    risks = _list_risks(old, source, is_explicit=is_explicit)
+    if risks and not is_explicit:
         raise MoveBlocked(risks[0])
     if risks and not resource.spec.topic.allow_data_loss:
         raise MoveBlocked(f"{risks[0]}; to move nevertheless, set topic.allowDataLoss to true")
     return source
 
 
-def _list_risks(old: Replicas, source: Source, *, is_asked: bool) -> list[str]:
+def _list_risks(old: Replicas, source: Source, *, is_explicit: bool) -> list[str]:
     status, state = old.statuses[source.pod], old.maps[source.pod]
     risks = [] if state.complete else ["no complete copy is left, so keys may be missing or wrong"]
     if source.is_fenced:
         return risks
     risks += [f"{pod} does not answer, and may have later writes" for pod in old.silent_pods]
-    if not is_asked:
+    if not is_explicit:
         risks += [f"{pod} is not complete" for pod in old.statuses if pod not in old.maps or not old.maps[pod].complete]
-    # A lost topic will never give these writes back, so a person who asks has nothing to wait for.
+    # A lost topic can't return these writes, so an explicit rescue goes on.
     may_return = old.write_mode is WriteMode.LEADER and not state.detached
-    if (may_return or not is_asked) and status.last_leader not in old.maps:
+    if (may_return or not is_explicit) and status.last_leader not in old.maps:
         risks.append("the last leader is not among the pods, so the last writes may be missing")
     return risks
 
@@ -86,7 +85,7 @@ def find_best_copy(old: Replicas, *, has_left: bool = False) -> str | None:
         status = old.statuses[pod]
         return old.maps[pod].complete, status.store.revision or 0, status.log.position
 
-    whole = [pod for pod in old.maps if not _awaits_restore(old.statuses[pod])]
+    whole = [pod for pod in old.maps if not ((restore := old.statuses[pod].restore) and restore.is_pending)]
     return max((pod for pod in whole if old.statuses[pod].successor or not has_left), key=rank, default=None)
 
 
@@ -136,10 +135,6 @@ def advise_rescue_in_place(resource: Resource) -> str:
 def is_open(new: Replicas) -> bool:
     """Return True if the new replicas serve clients."""
     return any(status.restore is not None and status.restore.state == "Finished" for status in new.statuses.values())
-
-
-def _awaits_restore(status: ReplicaStatus) -> bool:
-    return status.restore is not None and status.restore.is_pending
 
 
 def _first(problems: dict[str, str]) -> str:

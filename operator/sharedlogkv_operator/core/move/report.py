@@ -38,7 +38,7 @@ def describe_move(resource: Resource) -> Finding | None:
 
 
 def describe_outdated_manifest(resource: Resource) -> Finding | None:
-    """Return the fields that a manifest must get. A resource that is created again without them misses the data."""
+    """Return the fields that a manifest must get. Without them, a new resource would start on the old topic."""
     binding = resource.binding
     if binding is None or not binding.rescued or (resource.spec.topic.move_from == binding.id):
         return None

@@ -101,7 +101,10 @@ def _add_next_step(
 ) -> Condition:
     """Return `Ready` of a store that moves, or has held pods. Such a store does not follow its spec."""
     if isinstance(resource, Resource) and (rescue := _describe_move(resource, outcome, ready)) is not None:
-        troubles = describe_troubles(outcome.replicas) if outcome.replicas else ""
+        replicas = outcome.replicas
+        if replicas is not None and rescue.reason is Reason.MOVING:  # A pod that merely starts is no trouble.
+            replicas = replace(replicas, troubles=tuple(dict.fromkeys(pod.trouble for pod in replicas.pods)))
+        troubles = describe_troubles(replicas) if replicas else ""
         problem = f". Also: {outcome.problem.message}" if outcome.problem else ""
         return Condition("Ready", FALSE, rescue.reason.value, rescue.message + troubles + problem)
     if last_copy is None:

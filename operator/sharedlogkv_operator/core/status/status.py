@@ -147,11 +147,14 @@ def _build_initial_fields(resource: PartialResource) -> dict[str, object]:
 
 
 def _build_replica_fields(replicas: Replicas, previous: JsonObject) -> dict[str, object]:
+    ready = replicas.deployment.ready
+    if replicas.has_second_pods:  # They serve while the Deployment replaces all its pods.
+        ready = max(ready, min(len(replicas.ready), replicas.wanted))
     fields: dict[str, object] = {
         "replicas": replicas.deployment.replicas,
-        "readyReplicas": replicas.deployment.ready,
+        "readyReplicas": ready,
         # A printer column can only show one field.
-        "replicaSummary": f"{replicas.deployment.ready}/{replicas.wanted}",
+        "replicaSummary": f"{ready}/{replicas.wanted}",
     }
     if starts := build_starts(replicas.pods, replicas.statuses, previous=get_objects(previous, "starts")):
         fields["starts"] = starts

@@ -12,6 +12,7 @@ from sharedlogkv_operator.core.model.conditions import (
     Finding,
 )
 from sharedlogkv_operator.core.model.outcome import Outcome
+from sharedlogkv_operator.core.model.resource import WriteMode
 from sharedlogkv_operator.core.topic.first_offset import describe_lost_beginning
 from sharedlogkv_operator.core.topic.last_copy import describe_damage
 
@@ -43,8 +44,10 @@ def _add_replica_reports(outcome: Outcome) -> Finding:
     refusal = replicas.topic_owner.refusal if replicas.topic_owner else None
     if (successor := replicas.successor) is not None:
         if not outcome.is_moving and outcome.binding is not None:
-            fields = f"topic.name and kafka to that topic, and topic.moveFrom to {outcome.binding.id}"
-            topic = Finding(Reason.TOPIC_LEFT, f"the store has left this topic for {successor}; set {fields}")
+            advice = f"set topic.name and kafka to that topic, and topic.moveFrom to {outcome.binding.id}"
+            if replicas.write_mode is WriteMode.READ_ONLY:
+                advice = "this topic gets no more writes, so create this store again with that one"
+            topic = Finding(Reason.TOPIC_LEFT, f"the store has left this topic for {successor}; {advice}")
     elif refusal is not None and topic.reason in TOPIC_USABLE | NOT_OBSERVED:
         topic = Finding(Reason.TOPIC_OWNED_ELSEWHERE, refusal)
     messages = {warning.reason: str(warning) for warning in replicas.warnings}

@@ -22,7 +22,11 @@ from sharedlogkv_operator.core.model.outcome import Outcome, Replicas
 from sharedlogkv_operator.core.model.pods import PodView, has_current_first_offset
 from sharedlogkv_operator.core.model.replica_warnings import parse_warnings
 from sharedlogkv_operator.core.model.resource import LastCopy, Resource, TopicBinding, WriteMode
-from sharedlogkv_operator.core.topic.rescue import format_rescue_command, is_hold_requested, is_move_requested
+from sharedlogkv_operator.core.topic.rescue import (
+    format_rescue_command,
+    is_hold_requested,
+    is_in_place_switch_requested,
+)
 
 
 def find_hold(resource: Resource) -> Reason | None:
@@ -106,7 +110,9 @@ def _find_causes(resource: Resource, outcome: Outcome, binding: TopicBinding, re
     if was_gone and (topic in TOPIC_USABLE or outcome.first_offset is not None):
         known, was_gone = None, False  # The spec had the wrong brokers, or a broker had outdated metadata.
     # During a move, the spec may name a Kafka that has never had the topic.
-    is_gone = was_gone or (topic in (Reason.TOPIC_LOST, Reason.TOPIC_REPLACED) and not is_move_requested(resource))
+    is_gone = was_gone or (
+        topic in (Reason.TOPIC_LOST, Reason.TOPIC_REPLACED) and not is_in_place_switch_requested(resource)
+    )
     loss = Reason.TOPIC_LOST if is_gone else Reason.BEGINNING_LOST if binding.beginning_lost else None
     pods = [pod for pod in replicas.pods if pod.ip is not None and pod.topic_id == binding.id]
     if loss is None and not all(has_current_first_offset(pod, binding) for pod in pods):

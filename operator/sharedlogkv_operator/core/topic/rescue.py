@@ -34,7 +34,7 @@ def is_hold_requested(resource: Resource) -> bool:
     return request is not None and resource.binding is not None and request.topic_id == resource.binding.id
 
 
-def is_move_requested(resource: Resource) -> bool:
+def is_in_place_switch_requested(resource: Resource) -> bool:
     """Return True if the pods are held, and the plugin has saved their data."""
     request, status = RescueRequest.parse(resource.annotations), parse_rescue_status(resource.status)
     if request is None or status is None or not is_hold_requested(resource):
@@ -48,7 +48,7 @@ def is_rescue_target(resource: Resource) -> bool:
     return request is not None and request.to == _name_target(resource)
 
 
-def find_move_obstacle(resource: Resource) -> str | None:
+def find_in_place_obstacle(resource: Resource) -> str | None:
     """Return the reason why the spec does not allow the requested move; None if it does."""
     if not is_rescue_target(resource):
         return f"the spec names {_name_target(resource)}, which is not the rescue's target; has a tool reverted it?"
@@ -77,7 +77,7 @@ def advance_rescue(resource: Resource, outcome: Outcome) -> Outcome:
             text = "the plugin would save an encrypted store to a plain file; use kubectl-slkv of this release"
             return _end(resource, outcome, Event(True, EventReason.RESCUE_FAILED.value, text))
         is_held = outcome.are_pods_held or (status is not None and status.topic_id == binding.id)
-        holding = RescueStatus(binding.id, RescueState.HOLDING, outcome.move_problem)
+        holding = RescueStatus(binding.id, RescueState.HOLDING, outcome.in_place_problem)
         return replace(outcome, rescue=holding) if is_held else outcome
     if status is None and request is not None and binding.rescued and is_rescue_target(resource):
         status = RescueStatus(request.topic_id, RescueState.RESTORING)  # the resource has lost its status

@@ -3,8 +3,8 @@
 | module | does |
 |---|---|
 | `step` | joins a move to the pass, and cleans up after it |
-| `making` | all before the switch: the new topic and its pods, the copy, and a cancellation |
-| `opening` | all after it, until the new topic is bound |
+| `before_switch` | the new topic and its pods, the copy, and a cancellation |
+| `after_switch` | opens the new replicas, and binds their topic |
 | `run` | the state and the actions that both share |
 | `pages` | the transfer of the data |
 """

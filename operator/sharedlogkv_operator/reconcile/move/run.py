@@ -1,7 +1,7 @@
 """The state of one move during one pass.
 
-Each write of `status.move` is conditional, and comes before the action that it announces. So a revert of the spec
-either prevents a step, or finds it in the status.
+Each write of `status.move` is conditional. It comes before the stop of the writes, and before the switch. So a revert
+of the spec either prevents these steps, or finds them in the status.
 """
 
 from collections.abc import Callable
@@ -63,6 +63,11 @@ class MoveRun:
     def successor(self) -> Successor:
         """The new topic, once it exists."""
         return Successor(self.move.topic, self.move.topic_id or "", self.move.bootstrap_servers)
+
+    @property
+    def now(self) -> datetime:
+        """The time, as precise as the status has it."""
+        return self.parts.now().replace(microsecond=0)
 
     @property
     def has_left(self) -> bool:

@@ -6,6 +6,7 @@ topic's Kafka and encryption, so they keep caring for the old pods.
 
 from contextlib import suppress
 from dataclasses import replace
+from datetime import datetime
 from functools import partial
 from typing import Final
 
@@ -20,21 +21,22 @@ from sharedlogkv_operator.core.children.kafka_settings import keep_applied_login
 from sharedlogkv_operator.core.children.manifests import build_selector_text, parse_bootstrap_servers, parse_log_url
 from sharedlogkv_operator.core.children.rollout import find_rollout
 from sharedlogkv_operator.core.children.second_deployment import name_second_deployment
+from sharedlogkv_operator.core.constants import ENV_ENCRYPTION_KEY
 from sharedlogkv_operator.core.errors import KubeFailure, MoveBlocked, ReplicaUnreachable, TopicClaimed
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.model.conditions import RESCUE_WITHHELD, Finding
 from sharedlogkv_operator.core.model.events import EventReason
 from sharedlogkv_operator.core.model.outcome import Event, Outcome, Replicas
-from sharedlogkv_operator.core.model.pods import read_template_variables, read_variables
+from sharedlogkv_operator.core.model.pods import read_template_variables, read_variables, view_deployment
 from sharedlogkv_operator.core.model.rescue import RescueState, parse_rescue_status
 from sharedlogkv_operator.core.model.resource import Resource, WriteMode
-from sharedlogkv_operator.core.move.request import draft_move, find_request, is_requested, may_move
+from sharedlogkv_operator.core.move.request import draft_move, find_request, is_requested, may_have_late_stop, may_move
 from sharedlogkv_operator.core.topic.encryption import recover_encryption
 from sharedlogkv_operator.core.topic.keeper import was_kept
 from sharedlogkv_operator.core.topic.last_copy import find_hold
 from sharedlogkv_operator.core.topic.rescue import is_hold_requested
-from sharedlogkv_operator.reconcile.move.making import cancel, fail, make_new_topic
-from sharedlogkv_operator.reconcile.move.opening import is_switched, open_new_topic
+from sharedlogkv_operator.reconcile.move.after_switch import is_switched, open_new_topic
+from sharedlogkv_operator.reconcile.move.before_switch import advance_move, cancel, record_failure
 from sharedlogkv_operator.reconcile.move.run import MoveParts, MoveRun, delete_second_deployment, save_move
 from sharedlogkv_operator.reconcile.schedule import SOON_SECONDS
 
@@ -61,17 +63,22 @@ class MoveStep:
         for name in (resource.identity.name, name_second_deployment(resource.identity, binding.id)):
             deployment = await self._read_deployment(resource, name)
             if read_template_variables(deployment).get(names.ENV_TOPIC_ID) == binding.id:
-                return replace(_keep_kafka(resource, deployment), is_kafka_outdated=True)
+                return replace(_with_pods_kafka(resource, deployment), is_kafka_outdated=True)
         return resource
 
     async def reconcile(self, resource: Resource) -> tuple[Resource, Outcome]:
         """Advance a move, or else run the topic step. Return the resource with its binding, and the outcome so far."""
-        resource, withheld = await self._recover(resource), None
+        withheld = None
+        if resource.binding is None:
+            try:
+                resource = await self._recover(resource)
+            except KubeFailure as error:  # The topic step would bind a topic without the move.
+                return resource, Outcome(Finding(Reason.KUBE_UNAVAILABLE, str(error)), None)
         if may_move(resource) and (old := await self._observe(resource)) is not None:
             deployment = await self._adopt_deployment(resource)
             resource, withheld = await self._advance(resource, old, deployment)
             if resource.is_moving:
-                return _keep_old_place(resource, deployment), _build_outcome(resource, old)
+                return _with_pods_kafka_and_encryption(resource, deployment), _build_outcome(resource, old)
             resource = await self.keep_bound_kafka(resource)
         resource, outcome = await self._parts.topic.reconcile(resource)
         return resource, replace(outcome, notices={**outcome.notices, RESCUE_WITHHELD: withheld})
@@ -81,11 +88,13 @@ class MoveStep:
         if not may_move(resource) or (old := await self._observe(resource)) is None:
             return resource, []
         deployment = await self._read_deployment(resource, resource.identity.name)
-        request = find_request(resource, old, bound_servers=parse_bootstrap_servers(deployment) or "", is_kept=False)
-        if request is None or not request.is_asked:
+        request = find_request(
+            resource, old, bound_servers=parse_bootstrap_servers(deployment) or "", is_recreated=False
+        )
+        if request is None or not request.is_explicit:
             return resource, []
         line = f"move the store to a new topic at {resource.spec.kafka.bootstrap_servers}"
-        return _keep_old_place(resource, deployment), [line]
+        return _with_pods_kafka_and_encryption(resource, deployment), [line]
 
     async def _observe(self, resource: Resource) -> Replicas | None:
         """Return the replicas, if the store's Deployment has the bound topic. Otherwise nothing can move."""
@@ -95,6 +104,8 @@ class MoveStep:
             if resource.is_moving:
                 raise
             return None  # The later steps report it, and keep the pods.
+        if old is None and resource.is_moving:  # A person has deleted the Deployment, but the new pods may still open.
+            return Replicas(0, view_deployment({}), resource.spec.write_mode, resource.spec)
         return old if old and resource.binding and old.template_topic_id == resource.binding.id else None
 
     async def _adopt_deployment(self, resource: Resource) -> JsonObject:
@@ -109,9 +120,9 @@ class MoveStep:
     async def _advance(
         self, resource: Resource, old: Replicas, deployment: JsonObject
     ) -> tuple[Resource, Finding | None]:
-        """Take the next steps. Also return the reason why an unasked rescue does not begin, if there is one."""
-        servers, is_kept = parse_bootstrap_servers(deployment) or "", was_kept(deployment, resource.identity)
-        request = find_request(resource, old, bound_servers=servers, is_kept=is_kept)
+        """Take the next steps. Also return the reason why an automatic rescue does not begin, if there is one."""
+        servers, is_recreated = parse_bootstrap_servers(deployment) or "", was_kept(deployment, resource.identity)
+        request = find_request(resource, old, bound_servers=servers, is_recreated=is_recreated)
         if resource.move is not None and resource.is_moving:
             run = MoveRun(self._parts, resource, resource.move, old, servers)
             if (new := await run.observe_new()) is not None and is_switched(run, new):
@@ -126,12 +137,14 @@ class MoveStep:
         move = resource.move if resource.move and resource.is_moving else draft_move(resource, request.topic)
         run = MoveRun(self._parts, resource, move, old, servers)
         try:
-            await make_new_topic(run, request)
+            await advance_move(run, request)
         except (MoveBlocked, ReplicaUnreachable) as error:
-            if not (request.is_asked or run.resource.is_moving):
-                text = f"no rescue begins unasked: {error}. To ask for one, set topic.moveFrom to {move.from_topic_id}"
+            if not (request.is_explicit or run.resource.is_moving):
+                text = (
+                    f"no automatic rescue begins: {error}. To request one, set topic.moveFrom to {move.from_topic_id}"
+                )
                 return run.resource, Finding(Reason.RESCUE_WITHHELD, text)
-            await fail(run, str(error))
+            await record_failure(run, str(error))
         return run.resource, None
 
     async def finish(self, resource: Resource, outcome: Outcome) -> tuple[Resource, Outcome]:
@@ -169,18 +182,15 @@ class MoveStep:
             await send(
                 resource.identity, old, partial(client.leave, successor=successor, content=None, is_decided=True)
             )
-        has_stopped = move is not None and move.step is Step.CANCELLED and move.keys is not None
-        if has_stopped and replicas.are_writes_stopped and not is_hold_requested(resource):
+        is_late = move is not None and may_have_late_stop(move, now=self._parts.now())
+        if is_late and replicas.are_writes_stopped and not is_hold_requested(resource):
             await send(resource.identity, replicas.pods, partial(client.set_writes, stops=False))
 
     async def _recover(self, resource: Resource) -> Resource:
         """Return the resource with the binding and the move that its pods show, if it has lost its status."""
-        if resource.binding is not None:
-            return resource
-        identity, second = resource.identity, None
-        with suppress(KubeFailure):  # The topic step reports it.
-            pods = await self._kube.list_pods(identity.namespace, build_selector_text(identity))
-            second = next((pod for pod in pods if names.MOVE_LABEL in get_object(pod, "metadata", "labels")), None)
+        identity = resource.identity
+        pods = await self._kube.list_pods(identity.namespace, build_selector_text(identity))
+        second = next((pod for pod in pods if names.MOVE_LABEL in get_object(pod, "metadata", "labels")), None)
         if second is None and resource.spec.topic.move_from is None:
             return resource
         with suppress(TopicClaimed):
@@ -188,14 +198,14 @@ class MoveStep:
         if resource.binding is None:
             return resource
         resource = recover_encryption(resource, await self._parts.observer.observe(resource))
-        resource = await save_move(self._kube, resource, _recover_move(resource, second or {}))
+        resource = await save_move(self._kube, resource, _recover_move(resource, second or {}, now=self._parts.now()))
         return await self.keep_bound_kafka(resource)
 
     async def _read_deployment(self, resource: Resource, name: str) -> JsonObject:
         return await self._kube.get_child("Deployment", resource.identity.namespace, name) or {}
 
 
-def _recover_move(resource: Resource, pod: JsonObject) -> MoveStatus | None:
+def _recover_move(resource: Resource, pod: JsonObject, *, now: datetime) -> MoveStatus | None:
     """Return the move to the topic of a pod of the second Deployment. Its switch may have been recorded."""
     assert resource.binding is not None
     topic_id, place = read_variables(pod).get(names.ENV_TOPIC_ID), parse_log_url(read_variables(pod))
@@ -208,17 +218,18 @@ def _recover_move(resource: Resource, pod: JsonObject) -> MoveStatus | None:
         topic=topic,
         bootstrap_servers=servers,
         topic_id=topic_id,
-        keys=0,
+        encryption_key=read_variables(pod).get(ENV_ENCRYPTION_KEY),
+        stop_time=now.replace(microsecond=0),
     )
 
 
-def _keep_kafka(resource: Resource, deployment: JsonObject) -> Resource:
+def _with_pods_kafka(resource: Resource, deployment: JsonObject) -> Resource:
     servers = parse_bootstrap_servers(deployment) or resource.spec.kafka.bootstrap_servers
     return replace(resource, spec=keep_applied_login(resource.spec, deployment, servers))
 
 
-def _keep_old_place(resource: Resource, deployment: JsonObject) -> Resource:
-    resource = _keep_kafka(resource, deployment)
+def _with_pods_kafka_and_encryption(resource: Resource, deployment: JsonObject) -> Resource:
+    resource = _with_pods_kafka(resource, deployment)
     return replace(resource, spec=structs.replace(resource.spec, encryption=resource.encryption))
 
 

@@ -58,17 +58,20 @@ class Switch:
         await self._state.offset_waiters.wait(offset, timeout_seconds=self._plain.barrier_timeout_seconds)
         if self._stopper.is_pending or self._stopper.status == "Stopping":
             raise LogUnavailable("a write, a stop or a resume is on its way to the log; repeat the request")
-        self._build_record(successor, content)
+        self._require_unchanged(content)
         self._state.set_leaving(is_leaving=True)
         self.append_later(successor)
 
     def _build_record(self, successor: Successor, content: str | None) -> Ownership:
+        self._require_unchanged(content)
+        return self._state.ownership.build_switch(successor)
+
+    def _require_unchanged(self, content: str | None) -> None:
         state = self._state
         if not state.are_writes_stopped:
             raise RestoreRefused("the writes are not stopped, so the store stays in its topic")
         if content is not None and content != (present := describe_content(state)):
             raise RestoreRefused(f"the store has the content {present}, not {content}, so it stays in its topic")
-        return state.ownership.build_switch(successor)
 
     def append_later(self, successor: Successor) -> None:
         """Append the record without a claim, as soon as the log takes it."""

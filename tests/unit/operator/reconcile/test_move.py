@@ -5,7 +5,7 @@ import json
 import pytest
 from msgspec import structs
 
-from sharedlogkv.api.names import MOVE_LABEL, PLAN_ANNOTATION, PLUGIN_MANAGER
+from sharedlogkv.api.names import MOVE_LABEL, PAUSED_ANNOTATION, PLAN_ANNOTATION, PLUGIN_MANAGER
 from sharedlogkv_operator.core.errors import KubeRefused
 from tests.support.operator.model_cluster import ENCRYPTION, NEW_SERVERS, OLD_SERVERS, TOPIC, ModelCluster
 from tests.support.operator.model_replicas import ModelReplica
@@ -168,6 +168,36 @@ async def test_a_copy_that_keeps_failing_stops_the_writes_ever_more_rarely(monke
         assert (cluster.status["move"]["failures"], cluster.takes_writes) == (4, True)  # after 5, 20 and 80 s
         monkeypatch.undo()
         await move(cluster, console={"enabled": False})
+
+
+@in_virtual_time
+async def test_a_topic_that_a_failed_attempt_has_begun_in_plain_is_not_used_for_encrypted_data(monkeypatch):
+    cluster = ModelCluster()
+    async with cluster.run():
+        monkeypatch.setattr(ModelReplica, "load_page", lambda self, data: None)
+        cluster.commit(topic=RENAME)
+        await cluster.wait_until(lambda: cluster.problem, "the failure")
+        cluster.commit(encryption=ENCRYPTION)
+        await cluster.wait_until(lambda: "name another topic" in cluster.problem, "the advice")
+        monkeypatch.undo()
+        await move(cluster, topic={**RENAME, "name": "demo.third"})
+        assert cluster.status["encryption"]["key"] == ENCRYPTION["key"]
+
+
+@in_virtual_time
+async def test_a_pause_during_the_copy_waits_until_the_store_takes_writes_again(monkeypatch):
+    cluster, load_page = ModelCluster(), ModelReplica.load_page
+
+    def pause_and_load(replica, data):
+        cluster.world.annotate({PAUSED_ANNOTATION: "true"})
+        return load_page(replica, data=data)
+
+    async with cluster.run():
+        monkeypatch.setattr(ModelReplica, "load_page", pause_and_load)
+        cluster.arm({})
+        cluster.commit(topic=RENAME)
+        await cluster.wait_until(lambda: cluster.has_condition("Paused") and cluster.takes_writes, "the pause")
+        assert cluster.step == "Replacing"
 
 
 @in_virtual_time

@@ -1,4 +1,4 @@
-"""The part of a move after the switch. It never goes back, whatever the spec says."""
+"""The part of a move after the switch. It needs only the second Deployment, and goes on whatever the spec says."""
 
 from functools import partial
 
@@ -39,7 +39,7 @@ async def _tell_switch(run: MoveRun) -> None:
     await run.tell_old(partial(run.parts.client.leave, successor=run.successor, content=None, is_decided=True))
     untold = [*run.old.silent_pods, *(pod for pod, status in run.old.statuses.items() if not status.successor)]
     is_harmless = find_hold(run.resource) is Reason.TOPIC_LOST or run.old.is_switch_recorded
-    if untold and not (is_harmless or run.resource.spec.topic.allow_data_loss):
+    if untold and not is_harmless:
         raise MoveBlocked(f"{untold[0]} has not heard of the switch; if its node is lost, delete the pod by force")
 
 
@@ -47,7 +47,7 @@ async def _finish_restore(run: MoveRun, new: Replicas) -> None:
     """Open the copy. A delayed request of an earlier attempt may have cleared it, and then it is made again."""
     if (leader := pods.find_writer(new) or pods.find_prepared_leader(run.resource, new)) is None:
         return
-    content, address = run.move.content, new.addresses[leader]
+    content, address = run.move.content_hash, new.addresses[leader]
     if content is None or await run.read_content(address) != content:
         await run.observe_old()
         if (source := pods.find_best_copy(run.old, has_left=True)) is None:
