@@ -157,7 +157,7 @@ def test_mistakes_a_cancellation_and_two_commands_at_once_lose_nothing(store: St
         plugin.run("rescue", "--cancel")
         workload.await_writes()
         workload.check_reads()
-        assert store.await_ready()["spec"]["topic"] == spec["topic"] | {"name": store.topic}
+        assert store.await_ready()["spec"] == spec
         applied = read_applied(store, pods)
 
         commands = [plugin.start(*RESCUE, topic) for _ in range(2)]
