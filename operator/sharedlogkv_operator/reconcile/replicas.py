@@ -140,7 +140,7 @@ class ReplicaObserver:
             template_image=read_image(deployment),
             template_encryption=read_encryption(get_object(deployment, "spec", "template")),
             has_etcd_port=constants.ENV_ETCD_PORT in variables,
-            has_second_pods=bool(second_pods),
+            has_second_pods=bool(second_pods and await self._kube.get_child("Deployment", identity.namespace, second)),
             ending_pods=list_ending_pods(listed, topic_id=topic_id, now=self._now()),
         )
 

@@ -387,6 +387,9 @@ def _build_binding_events(resource: Resource, new: TopicBinding) -> Iterator[Eve
     if old is not None and constants.ACCEPT_LOSS_ANNOTATION in resource.annotations:
         text = f"the loss of topic {old.name}, id {old.id}, was accepted"
         yield Event(True, EventReason.TOPIC_LOSS_ACCEPTED.value, text)
+    if old is None and new.is_created and (source := resource.spec.topic.move_from):
+        text = f"no move has filled this topic; if the topic with the id {source} exists, it may have later writes"
+        yield Event(True, EventReason.RESTORE_WARNING.value, text)
     if new.is_created:
         yield Event(False, EventReason.TOPIC_CREATED.value, f"created topic {new.name}, id {new.id}")
     else:

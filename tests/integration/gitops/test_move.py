@@ -1,6 +1,8 @@
 """A healthy store moves to another topic, and the topic that it has left is never served again."""
 
 import json
+import os
+from base64 import b64encode
 from http import HTTPStatus
 
 import pytest
@@ -50,6 +52,23 @@ async def test_a_resource_that_is_created_again_does_not_serve_the_topic_that_it
     await store.wait_until(lambda: not store.pod_names, "the end of the pods")
     store.sync()
     assert await store.get() == "blue"
+
+
+@pytest.mark.slow
+async def test_the_manifest_that_has_turned_encryption_on_follows_its_move_when_it_is_created_again(
+    store: GitStore,
+) -> None:
+    await store.create()
+    secret = {"namespace": store.body["metadata"]["namespace"], "name": "keys"}
+    store.world.kube.put_secret({"metadata": secret, "data": {"first": b64encode(b64encode(os.urandom(32))).decode()}})
+    store.commit(encryption={"secretName": "keys", "key": "first"}, topic={"moveFrom": store.status["topic"]["id"]})
+    await store.wait_until(lambda: store.move.get("step") == "Done", "the end of the move")
+    await store.put("blue")
+    await store.delete()
+    await store.wait_until(lambda: not store.pod_names, "the end of the pods")
+    store.sync()
+    await store.wait_until_ready()
+    assert (store.status["topic"]["name"], await store.get()) == (f"{store.topic}-rescued-1", "blue")
 
 
 @pytest.mark.slow

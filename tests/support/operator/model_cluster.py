@@ -144,6 +144,11 @@ class ModelCluster:
         """Drop the faults that have not struck yet."""
         self._faults = {}
 
+    def restart_operator(self, **settings: Any) -> None:
+        """Replace the operator by one with these fields of its `Config`."""
+        self.world.restart_operator(**settings)
+        self._strike(Fault.OPERATOR_RESTARTS)
+
     def end_kafka(self, servers: str) -> None:
         """Stop a Kafka cluster for ever."""
         self._outages[self.kafkas[servers]] = float("inf")

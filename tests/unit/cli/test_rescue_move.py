@@ -8,6 +8,7 @@ import pytest
 
 from sharedlogkv.api.names import RESCUE_ANNOTATION
 from sharedlogkv.api.rescue import RescueRequest
+from sharedlogkv.cli.errors import CommandFailed
 from tests.support.rescue_cluster import ScriptedStore, build_pod
 from tests.support.rescue_states import replica
 
@@ -55,6 +56,17 @@ def test_a_move_takes_one_patch_stops_no_writes_and_shows_its_progress(store, ca
     assert json.loads(notes.partition("your manifest too: ")[2].splitlines()[0]) == FIELDS
     assert store.run(NEXT) == "0"
     assert json.loads(capfd.readouterr().out) == {"result": "NotNeeded"}
+
+
+def test_another_pod_is_saved_if_a_rollout_ends_the_first(store):
+    def replace_pod():
+        store.pods, store.statuses = [build_pod("b")], {"b": replica(writes="Accepted")}
+        store.on_connect = lambda: None
+        raise CommandFailed("the pod is not running")
+
+    store.on_connect = replace_pod
+    assert store.run(NEXT, steps=finish(store)) == "0"
+    assert len([*store.folder.iterdir()]) == 1
 
 
 def test_a_dry_run_changes_and_saves_nothing(store, capfd):

@@ -54,7 +54,7 @@ class Replicas:
         template_image: the replicas' image in this template.
         template_encryption: the Secret and the key in this template; None if it has none.
         has_etcd_port: True if this template has the etcd port.
-        has_second_pods: True if `pods` includes pods of the second Deployment of a move.
+        has_second_pods: True if `pods` includes pods of the second Deployment of a move, and that is not deleted.
         ending_pods: the terminating pods of the topic that may still serve. They are not asked.
     """
 

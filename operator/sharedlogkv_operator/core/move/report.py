@@ -53,7 +53,7 @@ def describe_outdated_manifest(resource: Resource) -> Finding | None:
         fields.append("writeMode to Leader, which a moved store keeps")
     if not fields:
         return None
-    advice = f"in its manifest, set {', '.join(fields)}. Another move needs the id {binding.id} in topic.moveFrom"
+    advice = f"in its manifest, set {', '.join(fields)}. To use the spec as it is, set topic.moveFrom to {binding.id}"
     return Finding(Reason.MANIFEST_OUTDATED, f"the store has moved, and serves topic {binding.name}; {advice}")
 
 

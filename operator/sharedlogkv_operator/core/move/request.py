@@ -42,13 +42,11 @@ class TopicMoveRequest(NamedTuple):
         topic: the name of the new topic.
         fallback_topic: its name if `topic` is taken; None if the bound topic is still usable. See `choose_topic`.
         is_explicit: True if `topic.moveFrom` has made the request.
-        is_recreated: True if the resource was created again over its pods.
     """
 
     topic: str
     fallback_topic: str | None
     is_explicit: bool
-    is_recreated: bool
 
 
 class FoundTopic(NamedTuple):
@@ -80,18 +78,12 @@ def find_request(
     if topic.move_from != binding.id:
         is_due = (is_lost and topic.on_loss is LossPolicy.RESCUE) or (is_recreated and (is_lost or is_damaged))
         fallback = name_next_topic(binding.name) if is_damaged else None
-        return (
-            TopicMoveRequest(binding.name, fallback, is_explicit=False, is_recreated=is_recreated) if is_due else None
-        )
+        return TopicMoveRequest(binding.name, fallback, is_explicit=False) if is_due else None
     name = resource.next_topic_name or binding.name
     has_other_place = (resource.spec.kafka.bootstrap_servers, name) != (bound_servers, binding.name)
     needs_fresh_topic = is_damaged or _changes_encryption(resource) or (is_lost and not has_other_place)
     fallback = name_next_topic(name) if needs_fresh_topic else None
-    return (
-        TopicMoveRequest(name, fallback, is_explicit=True, is_recreated=is_recreated)
-        if has_other_place or needs_fresh_topic
-        else None
-    )
+    return TopicMoveRequest(name, fallback, is_explicit=True) if has_other_place or needs_fresh_topic else None
 
 
 def choose_topic(resource: Resource, request: TopicMoveRequest, move: MoveStatus, found: FoundTopic) -> str | None:
@@ -141,8 +133,7 @@ def require_movable(resource: Resource, request: TopicMoveRequest, *, bound_serv
 def require_bound_cluster(resource: Resource, request: TopicMoveRequest, cluster_id: str | None) -> None:
     """Raise `MoveBlocked` if an automatic rescue might fork the store, because another Kafka has taken the address."""
     bound_id = resource.binding and resource.binding.cluster_id
-    is_same = cluster_id == bound_id if bound_id else request.is_recreated  # A kept store has lost its status.
-    if not (request.is_explicit or is_same):
+    if not request.is_explicit and (bound_id is None or cluster_id != bound_id):
         raise MoveBlocked(
             f"the Kafka cluster has the id {cluster_id}, but the topic's was {bound_id or 'not recorded'}"
         )

@@ -21,6 +21,7 @@ from typing import Final
 from msgspec import structs
 
 from sharedlogkv.api.reasons import Reason
+from sharedlogkv.api.rescue import name_next_topic
 from sharedlogkv.api.status import KeyRef
 from sharedlogkv.inputs.topic_keys import derive_key_id, parse_key
 from sharedlogkv_operator.core.model.conditions import Finding
@@ -239,11 +240,17 @@ def _merge_needed_keys(known: Sequence[KeyRef], replicas: Replicas | None) -> li
 
 
 def _is_withdrawn(resource: Resource, current: EncryptionStatus, replicas: Replicas | None) -> bool:
-    """Return True if the field was removed from a store that has never served, and awaits no rescued data."""
-    if resource.spec.encryption is not None or current.needed_keys or _is_pruned(resource):
+    """Return True if the field was removed from a store that has never served, and awaits no rescued data.
+
+    With `moveFrom`, the field is meant for the next topic. So it does not count either if the bound topic is plain.
+    """
+    if current.needed_keys or _is_pruned(resource):
         return False
+    is_source = resource.binding is not None and resource.spec.topic.move_from == resource.binding.id
     if _is_reported(Reason.TOPIC_NOT_ENCRYPTED, replicas):
-        return True
+        return resource.spec.encryption is None or is_source
+    if resource.spec.encryption is not None:
+        return False
     is_rescued = resource.binding is not None and resource.binding.rescued
     return not (is_rescued or resource.spec.suspend or (replicas is not None and replicas.deployment.ready))
 
@@ -251,7 +258,10 @@ def _is_withdrawn(resource: Resource, current: EncryptionStatus, replicas: Repli
 def _describe_plain_store(resource: Resource, replicas: Replicas | None) -> Finding | None:
     topic = resource.spec.topic.name
     if _is_reported(Reason.TOPIC_ENCRYPTED, replicas):
-        return Finding(Reason.TOPIC_ENCRYPTED, f"topic {topic} is encrypted; name its keys in spec.encryption")
+        message = f"topic {topic} is encrypted; name its keys in spec.encryption"
+        if resource.spec.topic.move_from:
+            message += f". If the store has moved, create it again with its new topic, such as {name_next_topic(topic)}"
+        return Finding(Reason.TOPIC_ENCRYPTED, message)
     if resource.spec.encryption is None:
         return None
     message = f"topic {topic} is not encrypted, because it is older than spec.encryption. {_advise_move(resource)}"

@@ -7,10 +7,12 @@ deletion of the resource, until the keeper is deleted too.
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
+from msgspec import structs
+
 from sharedlogkv.api import names
 from sharedlogkv_operator.core.children.adoption import is_kept, is_owned, name_keeper, names_keeper
 from sharedlogkv_operator.core.children.inherited_metadata import inherit_in_new_secret
-from sharedlogkv_operator.core.children.manifests import Manifest
+from sharedlogkv_operator.core.children.manifests import Manifest, add_metadata
 from sharedlogkv_operator.core.constants import KEPT_LABEL
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
 from sharedlogkv_operator.core.model.conditions import format_time
@@ -20,6 +22,9 @@ from sharedlogkv_operator.core.model.resource import Identity, Resource
 
 KEEPER_TYPE: Final = f"{names.GROUP}/last-copy"
 """The Secret's type. It tells the keeper from a user's Secret of the same name."""
+
+CLUSTER_ANNOTATION: Final = f"{names.GROUP}/kafka-cluster-id"
+"""On the keeper, because the status ends with the resource."""
 
 KEEP_TIME: Final = timedelta(days=1)
 
@@ -46,7 +51,17 @@ def build_keeper(resource: Resource) -> Manifest:
     labels = {names.STORE_LABEL: identity.name}
     metadata = {"name": name_keeper(identity.name), "namespace": identity.namespace, "labels": labels}
     secret: Manifest = {"apiVersion": "v1", "kind": "Secret", "type": KEEPER_TYPE, "metadata": metadata}
+    if resource.binding is not None and resource.binding.cluster_id is not None:
+        secret = add_metadata(secret, "annotations", {CLUSTER_ANNOTATION: resource.binding.cluster_id})
     return inherit_in_new_secret(secret, resource.spec.inherited_metadata)
+
+
+def recover_cluster_id(resource: Resource, keeper: JsonObject | None) -> Resource:
+    """Return the resource with the Kafka cluster that its keeper names, if its binding names none."""
+    binding, noted = resource.binding, get_object(keeper or {}, "metadata", "annotations").get(CLUSTER_ANNOTATION)
+    if binding is None or binding.cluster_id is not None or noted is None:
+        return resource
+    return resource.bind(structs.replace(binding, cluster_id=str(noted)))
 
 
 def plan_keeping(child: JsonObject, identity: Identity, *, keeper_uid: str) -> JsonObject | None:

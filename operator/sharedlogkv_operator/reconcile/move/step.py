@@ -16,7 +16,7 @@ from sharedlogkv.api import names
 from sharedlogkv.api.reasons import Reason
 from sharedlogkv.api.status import Successor
 from sharedlogkv.api.topic_move import MoveStatus, Step
-from sharedlogkv_operator.core.children.adoption import build_adoption_patch, may_adopt
+from sharedlogkv_operator.core.children.adoption import build_adoption_patch, may_adopt, name_keeper
 from sharedlogkv_operator.core.children.kafka_settings import keep_applied_login
 from sharedlogkv_operator.core.children.manifests import build_selector_text, parse_bootstrap_servers, parse_log_url
 from sharedlogkv_operator.core.children.rollout import find_rollout
@@ -32,7 +32,7 @@ from sharedlogkv_operator.core.model.rescue import RescueState, parse_rescue_sta
 from sharedlogkv_operator.core.model.resource import Resource, WriteMode
 from sharedlogkv_operator.core.move.request import draft_move, find_request, is_requested, may_have_late_stop, may_move
 from sharedlogkv_operator.core.topic.encryption import recover_encryption
-from sharedlogkv_operator.core.topic.keeper import was_kept
+from sharedlogkv_operator.core.topic.keeper import recover_cluster_id, was_kept
 from sharedlogkv_operator.core.topic.last_copy import find_hold
 from sharedlogkv_operator.core.topic.rescue import is_hold_requested
 from sharedlogkv_operator.reconcile.move.after_switch import is_switched, open_new_topic
@@ -63,6 +63,8 @@ class MoveStep:
         for name in (resource.identity.name, name_second_deployment(resource.identity, binding.id)):
             deployment = await self._read_deployment(resource, name)
             if read_template_variables(deployment).get(names.ENV_TOPIC_ID) == binding.id:
+                if parse_bootstrap_servers(deployment) == servers:  # The former address leads to the new Kafka now.
+                    break
                 return replace(_with_pods_kafka(resource, deployment), is_kafka_outdated=True)
         return resource
 
@@ -78,10 +80,21 @@ class MoveStep:
             deployment = await self._adopt_deployment(resource)
             resource, withheld = await self._advance(resource, old, deployment)
             if resource.is_moving:
-                return _with_pods_kafka_and_encryption(resource, deployment), _build_outcome(resource, old)
+                return await self._check_old_topic(_with_pods_kafka_and_encryption(resource, deployment), old)
             resource = await self.keep_bound_kafka(resource)
         resource, outcome = await self._parts.topic.reconcile(resource)
         return resource, replace(outcome, notices={**outcome.notices, RESCUE_WITHHELD: withheld})
+
+    async def _check_old_topic(self, resource: Resource, old: Replicas) -> tuple[Resource, Outcome]:
+        """Stand in for the topic step. The old Kafka may be gone, so it is asked only while the move is blocked.
+
+        An upgrade waits for this check, and may be the remedy.
+        """
+        outcome, move = _build_outcome(resource, old), resource.move
+        if move is None or move.problem is None or resource.is_mid_move:
+            return resource, outcome
+        _, binding, first_offset = await self._parts.topic.plan(resource)
+        return replace(resource, binding=binding), replace(outcome, binding=binding, first_offset=first_offset)
 
     async def plan(self, resource: Resource) -> tuple[Resource, list[str]]:
         """Return the resource for a dry run of the other steps, and a line for a requested move."""
@@ -122,6 +135,9 @@ class MoveStep:
     ) -> tuple[Resource, Finding | None]:
         """Take the next steps. Also return the reason why an automatic rescue does not begin, if there is one."""
         servers, is_recreated = parse_bootstrap_servers(deployment) or "", was_kept(deployment, resource.identity)
+        if is_recreated:
+            keeper = await self._kube.get_secret(resource.identity.namespace, name_keeper(resource.identity.name))
+            resource = recover_cluster_id(resource, keeper)
         request = find_request(resource, old, bound_servers=servers, is_recreated=is_recreated)
         if resource.move is not None and resource.is_moving:
             run = MoveRun(self._parts, resource, resource.move, old, servers)
@@ -160,6 +176,7 @@ class MoveStep:
         if not is_replaced or find_hold(resource) or not (is_replacing or replicas.has_second_pods):
             return resource, outcome
         await delete_second_deployment(self._kube, resource, binding.id)
+        outcome = replace(outcome, replicas=replace(replicas, has_second_pods=False))
         if move is None or not is_replacing:
             return resource, outcome
         event = Event(False, EventReason.MOVED.value, f"the store has moved to topic {binding.name}, id {binding.id}")

@@ -33,6 +33,7 @@ async def test_a_move_posts_no_warning_and_its_field_may_stay():
     async with cluster.run():
         await move(cluster, **TO_NEW_KAFKA)
         assert (list_warnings(cluster), "Moved" in cluster.world.event_reasons) == ([], True)
+        assert ("demo", "store-last-copy") not in cluster.world.kube.secrets
         bound = cluster.topic_id
         await cluster.wait(120)
         assert (cluster.topic_id, cluster.has_condition("ManifestOutdated")) == (bound, False)
@@ -96,6 +97,19 @@ async def test_a_revert_after_the_switch_only_raises_a_condition():
 
 
 @in_virtual_time
+async def test_the_former_address_can_be_used_once_it_leads_to_the_new_kafka():
+    cluster = ModelCluster()
+    async with cluster.run():
+        await move(cluster, **TO_NEW_KAFKA)
+        bound, cluster.kafkas[OLD_SERVERS] = cluster.topic_id, cluster.kafkas[NEW_SERVERS]
+        for topic in ({"moveFrom": bound}, {}):
+            cluster.commit(kafka={"bootstrapServers": OLD_SERVERS}, topic=topic)
+            await cluster.wait(60)
+        assert (cluster.topic_id, cluster.has_condition("ManifestOutdated")) == (bound, False)
+        assert NEW_SERVERS not in json.dumps(cluster.world.deployment)
+
+
+@in_virtual_time
 async def test_a_target_with_records_is_refused_and_the_writes_go_on():
     cluster = ModelCluster()
     async with cluster.run():
@@ -156,6 +170,10 @@ async def test_replicas_of_an_earlier_release_get_no_new_topic(monkeypatch):
         await cluster.wait_until(lambda: cluster.problem, "the problem")
         assert cluster.problem.endswith("upgrade the store, or run: kubectl slkv rescue store -n demo")
         assert list(cluster.kafkas[OLD_SERVERS].topics) == [TOPIC]
+        cluster.restart_operator(replica_image="image:2")
+        await cluster.wait_until(lambda: "image:2" in json.dumps(cluster.world.deployment), "the upgrade")
+        monkeypatch.undo()
+        await cluster.wait_until(lambda: cluster.step == "Done", "the move")
 
 
 @in_virtual_time
@@ -201,12 +219,15 @@ async def test_a_pause_during_the_copy_waits_until_the_store_takes_writes_again(
 
 
 @in_virtual_time
-async def test_on_loss_waits_if_another_cluster_has_the_address():
+async def test_no_automatic_rescue_begins_if_another_cluster_has_the_address():
     cluster = ModelCluster()
     async with cluster.run(topic={"onLoss": "Rescue"}):
         cluster.status["topic"]["clusterId"] = "the-bound-cluster"
         cluster.kafkas[OLD_SERVERS].lose_topic(TOPIC)
         await cluster.wait_until(lambda: cluster.has_condition("RescueWithheld"), "the condition")
+        assert "the-bound-cluster" in cluster.world.condition("RescueWithheld").message
+        cluster.world.kube.delete("demo", "store")
+        await cluster.wait(60)
         assert "the-bound-cluster" in cluster.world.condition("RescueWithheld").message
         assert not cluster.kafkas[OLD_SERVERS].topics
 
@@ -230,6 +251,7 @@ async def test_a_new_resource_whose_manifest_names_a_move_does_not_start_empty_b
     await world.reconcile()
     assert (bool(world.kafka.topics), world.deployment is not None) == (allows_loss, allows_loss)
     assert (world.condition("Stalled").reason == "DataLossNotAllowed") != allows_loss
+    assert ("RestoreWarning" in world.event_reasons) == allows_loss
 
 
 @pytest.mark.asyncio

@@ -23,6 +23,14 @@ def locate(path: str) -> Location:
     return Location(LocalStorage(), path)
 
 
+def read_header(path: str) -> Header | None:
+    """Return the first line of a rescue's file; None if there is no file."""
+    if not Path(path).is_file():
+        return None
+    with LocalStorage().open(path) as content:
+        return BackupReader(content, path).header
+
+
 def find_file(progress: Progress, option: str | None, encryption: EncryptionChange) -> RescueFile:
     """Return the file that `--file` names, or else an interrupted rescue's file, or else a new one.
 
@@ -33,9 +41,7 @@ def find_file(progress: Progress, option: str | None, encryption: EncryptionChan
     secret = own_secret if encryption.was_encrypted or encryption.key else ""
     try:
         path = _choose_path(progress, option, ending=".slkv.age" if secret else ".slkv.gz")
-        if path.is_file():
-            with LocalStorage().open(str(path)) as content:
-                header = BackupReader(content, str(path)).header
+        if (header := read_header(str(path))) is not None:
             _require_own(progress, str(path), header)
             return RescueFile(str(path), header, own_secret if header.is_encrypted else secret)
         if progress.has_switched:

@@ -19,7 +19,7 @@ from sharedlogkv.cli.plugin.rescue.file_key import require_stored
 from sharedlogkv.cli.plugin.rescue.files import locate
 from sharedlogkv.cli.plugin.rescue.plan import RescueFile, RescuePlan, refuse
 from sharedlogkv.cli.plugin.rescue.progress import Progress, describe_content
-from sharedlogkv.cli.plugin.rescue.saving import save_all_data
+from sharedlogkv.cli.plugin.rescue.saving import save_all_data, save_despite_rollout
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.client.restores import Target
 
@@ -43,7 +43,7 @@ class Switch:
             if (held.get("topicId"), held.get("state")) == (self._request.topic_id, "Holding"):
                 break
         await self._write(self._request, is_dry_run=True)  # a mistake must not stop the writes
-        header = await save_all_data(store, plan, keys)
+        header = await save_despite_rollout(save_all_data, store, plan, keys)
         await require_stored(store, plan.file, keys)
         self._request = replace(self._request, content=describe_content(header))
         await self._write(replace(self._request, to="/".join(plan.destination), undo=plan.request.undo))

@@ -10,20 +10,18 @@ from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.report import describe_move
 from sharedlogkv.cli.plugin.rescue.cancellation import cancel
 from sharedlogkv.cli.plugin.rescue.cluster import RescuedStore
-from sharedlogkv.cli.plugin.rescue.observation import ReplicaCopy
 from sharedlogkv.cli.plugin.rescue.patches import apply_patch, build_patch
 from sharedlogkv.cli.plugin.rescue.plan import RescuePlan, refuse
 from sharedlogkv.cli.plugin.rescue.progress import Progress
-from sharedlogkv.cli.plugin.rescue.saving import save_copy
+from sharedlogkv.cli.plugin.rescue.saving import save_best_copy, save_despite_rollout
 from sharedlogkv.cli.terminal import streams
 
 
 async def request_move(store: RescuedStore, planned: Progress, plan: RescuePlan, keys: AgeKeys) -> Summary:
     """Save the file while the writes go on, and set the fields in one patch."""
-    assert isinstance(plan.source, ReplicaCopy), "only a rescue in place begins with a file"
     if mistake := await store.find_mistake(planned, plan.patch):
         raise mistake
-    saved = await save_copy(store, plan.source, plan.file, keys)
+    saved = await save_despite_rollout(save_best_copy, store, plan, keys)
     await store.take_over(planned, plan.request, plan.patch)
     return saved
 

@@ -1,5 +1,9 @@
 """Saves the best replica to the rescue's file."""
 
+from collections.abc import Awaitable, Callable
+from dataclasses import replace
+from typing import Final, TypeVar
+
 from sharedlogkv.cli.backup.age_keys import AgeKeys
 from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.backup.replicas import MapState
@@ -8,16 +12,58 @@ from sharedlogkv.cli.backup.save import save_replica
 from sharedlogkv.cli.backup.summary import Summary
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.discovery import connect_to_pod
+from sharedlogkv.cli.plugin.report import is_running
 from sharedlogkv.cli.plugin.rescue.cluster import RescuedStore
-from sharedlogkv.cli.plugin.rescue.files import locate
+from sharedlogkv.cli.plugin.rescue.files import locate, read_header
 from sharedlogkv.cli.plugin.rescue.observation import ReplicaCopy, describe_unverified_file, list_gaps, refuse_risks
 from sharedlogkv.cli.plugin.rescue.plan import RescueFile, RescuePlan
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import format_count
-from sharedlogkv.client import Unavailable
+from sharedlogkv.client import StoreError, Unavailable
+
+RETRIES: Final = 10
+"""Limit of further attempts to save. Without it, a pod that keeps crashing would stop the writes indefinitely."""
+
+Saved = TypeVar("Saved")
 
 
-async def save_copy(
+async def save_despite_rollout(
+    save: Callable[[RescuedStore, RescuePlan, AgeKeys], Awaitable[Saved]],
+    store: RescuedStore,
+    plan: RescuePlan,
+    keys: AgeKeys,
+) -> Saved:
+    """Call `save` again if it has failed while pods came or went. Without a log, the user must see a new plan."""
+    assert plan.source is not None
+    store_id, has_log = plan.source.store, isinstance(plan.source, ReplicaCopy) and plan.source.follows_log
+    retries = RETRIES if has_log else 0
+    while True:
+        before = await _list_staying_pods(store)
+        try:
+            return await save(store, plan, keys)
+        except (CommandFailed, StoreError) as error:
+            saved = read_header(plan.file.path)
+            is_calm = before is not None and before == await _list_staying_pods(store)
+            if not retries or is_calm or (saved is not None and saved.store != store_id):
+                raise
+            streams.note(f"saving again, because the pods have changed ({error})")
+        plan, retries = replace(plan, file=plan.file._replace(header=saved)), retries - 1
+
+
+async def _list_staying_pods(store: RescuedStore) -> set[str] | None:
+    """Return the running pods; None if one of them is terminating."""
+    pods = [pod["metadata"] for pod in await store.resource.list_bound_pods() if is_running(pod)]
+    return None if any("deletionTimestamp" in pod for pod in pods) else {pod["name"] for pod in pods}
+
+
+async def save_best_copy(store: RescuedStore, plan: RescuePlan, keys: AgeKeys) -> Summary:
+    """Save the replica that is the best one now, while the writes go on."""
+    source = (await store.observe()).choose_source(None)
+    assert isinstance(source, ReplicaCopy), "no file was offered"
+    return await _save_copy(store, source, plan.file, keys)
+
+
+async def _save_copy(
     store: RescuedStore, source: ReplicaCopy, file: RescueFile, keys: AgeKeys, *, catches_up: bool = False
 ) -> Summary:
     """Save and verify the file. With `catches_up`, the log must confirm that the replica has every write."""
@@ -50,7 +96,7 @@ async def save_all_data(store: RescuedStore, plan: RescuePlan, keys: AgeKeys) ->
     _accept(store, seen.list_risks(source))
     had_log = isinstance(plan.source, ReplicaCopy) and plan.source.follows_log
     if isinstance(source, ReplicaCopy):
-        source = (await save_copy(store, source, plan.file, keys, catches_up=source.follows_log or had_log)).header
+        source = (await _save_copy(store, source, plan.file, keys, catches_up=source.follows_log or had_log)).header
     elif had_log:
         _accept(store, [describe_unverified_file(plan.file.path)])
     _accept(store, list_gaps(source, planned=plan.source))
