@@ -8,7 +8,6 @@ from typing import Final
 
 from sharedlogkv import __version__
 from sharedlogkv.api import reasons
-from sharedlogkv.api.status import Successor
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core import records
 from sharedlogkv_replica.core.control_records import Ownership
@@ -29,7 +28,6 @@ from sharedlogkv_replica.errors import (
     NotReady,
     ReadOnlyStore,
     ReplicaError,
-    RestoreRefused,
     WaitTimeout,
 )
 from sharedlogkv_replica.log.base import LogDescription, SharedLog
@@ -296,28 +294,6 @@ class Replica:
             LogUnavailable, OutcomeUnknown, LogRefused: the resignation could not be written.
         """
         return self.write_path.transfer(successor)
-
-    async def leave(self, successor: Successor, *, content: str | None, is_decided: bool) -> None:
-        """Switch the store to `successor` (`commit/switch.py`). A repetition changes nothing.
-
-        Args:
-            successor: the log that has the store from now on.
-            content: the store leaves only if `describe_content` returns this; None accepts any content.
-            is_decided: True to leave at once and without conditions. The record follows when the log takes it.
-
-        Raises:
-            RestoreRefused: the writes are not stopped, the content differs, or the store has another successor.
-            NotReady, NoLeader, LogUnavailable, LogRefused: this request has written nothing.
-            OutcomeUnknown: the record may be in the log, or may still be written.
-        """
-        if self.ownership.successor is None and is_decided:
-            self.ownership.leave(successor)
-            self.state.check_owner()
-            self.write_path.append_switch_later(successor)
-        elif self.ownership.successor is None:
-            await self.write_path.append_switch(successor, content)
-        if (known := self.ownership.successor) is not None and known.topic_id != successor.topic_id:
-            raise RestoreRefused(f"the store has already moved to {known}")
 
     def skip_revisions(self, lost_revision: int) -> None:
         """Let the store skip the revisions up to `lost_revision`, unless it has done so.

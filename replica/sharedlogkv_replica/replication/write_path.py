@@ -109,12 +109,9 @@ class WritePath:
     def request_stop(self, *, stops: bool) -> None:
         """See `WriteStopper.request`."""
 
-    async def append_switch(self, successor: Successor, content: str | None) -> None:
-        """See `Switch.append`."""
+    async def leave(self, successor: Successor, *, content: str | None, is_decided: bool) -> None:
+        """See `Switch.leave`."""
         raise RestoreRefused("this replica is read-only, so it can't append the record of a switch")
-
-    def append_switch_later(self, successor: Successor) -> None:
-        """See `Switch.append_later`."""
 
     def list_silences(self) -> list[tuple[str, float]]:
         """Return the loops of this write mode, each with the seconds since its last sign of life."""
@@ -161,7 +158,7 @@ class _AppendingPath(WritePath):
         self.committer, self.barrier_committer = committer, barrier_committer
         self.committers = list(dict.fromkeys((committer, barrier_committer)))
         self._stopper = WriteStopper(self._state, committer, barrier_committer)
-        self._switch = Switch(log, self._state, self._stopper, barrier_committer)
+        self._switch = Switch(log, self._state, self._stopper, committer, barrier_committer)
         follower.note_lost(settings.lost_revision)
 
     def start(self, tasks: asyncio.TaskGroup) -> None:
@@ -197,11 +194,8 @@ class _AppendingPath(WritePath):
     def request_stop(self, *, stops: bool) -> None:
         self._stopper.request(stops=stops)
 
-    async def append_switch(self, successor: Successor, content: str | None) -> None:
-        await self._switch.append(successor, content, None if self.leader_mode is None else self.leader_mode.committer)
-
-    def append_switch_later(self, successor: Successor) -> None:
-        self._switch.append_later(successor)
+    async def leave(self, successor: Successor, *, content: str | None, is_decided: bool) -> None:
+        await self._switch.leave(successor, content=content, is_decided=is_decided)
 
 
 class _LeaderlessPath(_AppendingPath):

@@ -86,8 +86,8 @@ class Moves:
         return BeginCopy(run, revision, first_revision, backup_store=store_id, backup_id=run, source=source)
 
     async def leave(self, successor: Successor, *, content: str | None, is_decided: bool) -> None:
-        """See `Replica.leave`."""
-        await self._replica.leave(successor, content=content, is_decided=is_decided)
+        """See `Switch.leave`."""
+        await self._replica.write_path.leave(successor, content=content, is_decided=is_decided)
 
     # --- the receiver ---
 

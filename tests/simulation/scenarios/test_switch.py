@@ -26,7 +26,9 @@ async def leave(replica, successor=NEW, *, content=None, is_decided=False):
 
     async def call():
         try:
-            results.append(await replica.app.replica.leave(successor, content=content, is_decided=is_decided))
+            results.append(
+                await replica.app.replica.write_path.leave(successor, content=content, is_decided=is_decided)
+            )
         except ReplicaError as error:
             results.append(type(error))
 

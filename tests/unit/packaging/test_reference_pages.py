@@ -68,6 +68,7 @@ def test_every_field_of_the_status_is_described():
     status = describe_replica(build_replica(MemoryLog(MemoryBroker())))
     described = set(list_terms("sharedlogkv.api.status", "Fields"))
     fields = {"quotas", "quotaCount"}  # only in a store with quotas
+    fields |= {"successor", "lastLeader"}  # only after a move, and after a claim
     fields |= {"encryption"}  # only in an encrypted store
     fields |= {"leader.zone", "leader.brokerZone", "leader.placement", "leader.handoverCause"}  # only with a zone
     for name, value in status.items():

@@ -19,6 +19,7 @@ from sharedlogkv.api.status import Successor
 from sharedlogkv_replica.core.control_records import Ownership
 from sharedlogkv_replica.errors import LogUnavailable, OutcomeUnknown, ReplicaError, RestoreRefused, WaitTimeout
 from sharedlogkv_replica.log.base import SharedLog
+from sharedlogkv_replica.replication.commit.committer import Committer
 from sharedlogkv_replica.replication.commit.leader_committer import LeaderCommitter
 from sharedlogkv_replica.replication.commit.plain_committer import PlainCommitter
 from sharedlogkv_replica.replication.commit.write_stopper import WriteStopper
@@ -30,22 +31,48 @@ POLL_SECONDS: Final = 0.005
 
 
 class Switch:
-    """Appends the record for one replica. Caller's duty: run `run()` in one supervised task."""
+    """Leaves the log for one replica. Caller's duty: run `run()` in one supervised task."""
 
-    def __init__(self, log: SharedLog, state: AppliedState, stopper: WriteStopper, plain: PlainCommitter) -> None:
+    def __init__(
+        self, log: SharedLog, state: AppliedState, stopper: WriteStopper, committer: Committer, plain: PlainCommitter
+    ) -> None:
         self._log = log
         self._state = state
         self._stopper = stopper
+        self._committer = committer
         self._plain = plain
         self._owed: asyncio.Queue[Successor] = asyncio.Queue()
 
-    async def append(self, successor: Successor, content: str | None, leader: LeaderCommitter | None) -> None:
-        """Append the record, and return when the map has applied it. `Replica.leave` lists the errors."""
+    async def leave(self, successor: Successor, *, content: str | None, is_decided: bool) -> None:
+        """Switch the store to `successor`. A repetition changes nothing.
+
+        Args:
+            successor: the log that has the store from now on.
+            content: the store leaves only if `describe_content` returns this; None accepts any content.
+            is_decided: True to leave at once and without conditions. The record follows when the log takes it.
+
+        Raises:
+            RestoreRefused: the writes are not stopped, the content differs, or the store has another successor.
+            NotReady, NoLeader, LogUnavailable, LogRefused: this request has written nothing.
+            OutcomeUnknown: the record may be in the log, or may still be written.
+        """
+        ownership = self._state.ownership
+        if ownership.successor is None and is_decided:
+            ownership.leave(successor)
+            self._state.check_owner()
+            self._owed.put_nowait(successor)
+        elif ownership.successor is None:
+            await self._append(successor, content)
+        if (known := ownership.successor) is not None and known.topic_id != successor.topic_id:
+            raise RestoreRefused(f"the store has already moved to {known}")
+
+    async def _append(self, successor: Successor, content: str | None) -> None:
+        """Append the record, and return when the map has applied it."""
         state = self._state
         try:
             async with asyncio.timeout(self._plain.barrier_timeout_seconds):
-                if leader is not None:
-                    await leader.append_switch(lambda: self._build_record(successor, content))
+                if isinstance(self._committer, LeaderCommitter):
+                    await self._committer.append_switch(lambda: self._build_record(successor, content))
                 elif not state.is_leaving:
                     await self._begin_without_leader(successor, content)
                 while state.ownership.successor is None:  # noqa: ASYNC110 # no event tells it
@@ -60,7 +87,7 @@ class Switch:
             raise LogUnavailable("a write, a stop or a resume is on its way to the log; repeat the request")
         self._require_unchanged(content)
         self._state.set_leaving(is_leaving=True)
-        self.append_later(successor)
+        self._owed.put_nowait(successor)
 
     def _build_record(self, successor: Successor, content: str | None) -> Ownership:
         self._require_unchanged(content)
@@ -73,12 +100,8 @@ class Switch:
         if content is not None and content != (present := describe_content(state)):
             raise RestoreRefused(f"the store has the content {present}, not {content}, so it stays in its topic")
 
-    def append_later(self, successor: Successor) -> None:
-        """Append the record without a claim, as soon as the log takes it."""
-        self._owed.put_nowait(successor)
-
     async def run(self) -> None:
-        """Carry out `append_later`, until cancelled."""
+        """Append each owed record without a claim, as soon as the log takes it. Run until cancelled."""
         while True:
             successor = await self._owed.get()
             while not await self._try_append(successor):  # noqa: ASYNC110 # each attempt asks the log

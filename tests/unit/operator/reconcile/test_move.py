@@ -1,4 +1,4 @@
-"""What requests a move, and what its conditions say. tests/property/operator interrupts it."""
+"""The requests for a move, and its conditions. tests/property/operator interrupts it."""
 
 import json
 

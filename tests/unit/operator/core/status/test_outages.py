@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 import pytest
 
 from sharedlogkv.api.reasons import OUTAGES, Reason
-from sharedlogkv.api.status import RestoreProgress, StoreStatus
+from sharedlogkv.api.status import RestoreProgress, StoreStatus, Successor
 from sharedlogkv.cli.plugin.advice import STEPS
 from sharedlogkv_operator.core.errors import KubeRefused
 from sharedlogkv_operator.core.model.conditions import FALSE, Finding
@@ -47,6 +47,7 @@ STATES = {
     Reason.LOG_UNAVAILABLE: observed(log_unavailable_seconds=10),
     Reason.TOPIC_LOST: observed(warnings=reported(Reason.TOPIC_LOST)),
     Reason.TOPIC_OWNED_ELSEWHERE: replace(observed(), topic=Finding(Reason.TOPIC_OWNED_ELSEWHERE, "")),
+    Reason.TOPIC_LEFT: observed(successor=Successor("next", "id-2", "kafka:9092")),
     Reason.WRITE_MODE_CHANGING: Outcome(
         BOUND, BINDING, replicas=in_mode(replicas(), WriteMode.READ_ONLY, awaited=WriteMode.LEADER)
     ),

@@ -117,7 +117,8 @@ async def test_a_lost_status_does_not_let_the_new_topic_serve_empty(passes):
     for _ in range(passes):
         await world.reconcile()
     del world.body["status"]
-    await world.reconcile()
+    for _ in range(2 - passes):  # Before the switch, the first pass only finds the held pods again.
+        await world.reconcile()
     assert_moved(world)
 
 
