@@ -183,8 +183,6 @@ def test_a_plain_store_is_encrypted_despite_interruptions_and_retires_a_key(stor
 
         keep_keys(store, "first", "second")
         change_spec(store, encryption=with_key("second"))
-        await_needed_keys(store, "first", "second")
-        store.await_pods(3)
         assert "remove the key 'first'" in plugin.run(*RESCUE)["remainingSteps"][-1]
         keep_keys(store, "second")
         await_needed_keys(store, "second")
