@@ -213,7 +213,9 @@ class KubeClient(Protocol):
     ) -> JsonObject | None:
         """Replace the status. Return the store, or None if it no longer exists.
 
-        With `if_unchanged`, raise `KubeUnavailable` if the store has another version.
+        Raises:
+            KubeRefused: the store has another topic now. A delayed write must not take a move back.
+            KubeUnavailable: `if_unchanged` is set, and the store has another version.
         """
         ...
 
@@ -463,6 +465,8 @@ class ApiServer(KubeClient):
             {"op": "test", "path": "/metadata/uid", "value": identity.uid},
             {"op": "add", "path": "/status", "value": status},
         ]
+        if identity.topic_id is not None:
+            operations.insert(0, {"op": "test", "path": "/status/topic/id", "value": identity.topic_id})
         if if_unchanged:
             version = identity.resource_version
             operations.append({"op": "replace", "path": "/metadata/resourceVersion", "value": version})

@@ -31,7 +31,7 @@ from sharedlogkv_operator.core.errors import (
     KubeUnavailable,
     ReplicaUnreachable,
 )
-from sharedlogkv_operator.core.json_fields import get_objects
+from sharedlogkv_operator.core.json_fields import get_object, get_objects
 from sharedlogkv_operator.core.model.kafka_login import NO_LOGIN, StoreLogin
 from sharedlogkv_operator.core.model.resource import Identity
 from sharedlogkv_operator.core.topic.topic import CreateTopic, ObservedTopic
@@ -444,6 +444,8 @@ class FakeKube:
                 return None
             if body["metadata"]["uid"] != identity.uid:
                 raise KubeRefused("the uid is another one")
+            if identity.topic_id not in (None, get_object(body, "status", "topic").get("id")):
+                raise KubeRefused("the topic is another one")
             if if_unchanged and body["metadata"]["resourceVersion"] != identity.resource_version:
                 raise KubeUnavailable("the object has been modified")
             if body.get("status") != status:

@@ -282,6 +282,16 @@ class KubeContract:
         assert (await read(site, "SharedLogKV"))["status"] == {"replicas": 1}
 
     @pytest.mark.asyncio
+    async def test_a_delayed_write_of_the_status_does_not_bring_a_former_topic_back(self, site: KubeSite) -> None:
+        old, new = ({"topic": {"name": "demo.store", "id": topic_id}} for topic_id in ("id-1", "id-2"))
+        await site.kube.write_status((await get(site)).identity, old)
+        identity = (await get(site)).identity
+        await site.kube.write_status(identity, new)
+        with pytest.raises(KubeRefused):
+            await site.kube.write_status(identity, old)
+        assert (await read(site, "SharedLogKV"))["status"] == new
+
+    @pytest.mark.asyncio
     async def test_writing_finalizers_requires_the_current_version(self, site: KubeSite) -> None:
         stale = (await get(site)).identity
         await site.kube.write_status(stale, {"replicas": 1})

@@ -465,7 +465,7 @@ class TopicBinding(ApiStruct, frozen=True):
 
 
 class Identity(ApiStruct, frozen=True):
-    """`metadata`: identifies the resource and its version."""
+    """`metadata`: identifies the resource and its version. `topic_id` is the topic that this version is bound to."""
 
     namespace: str
     name: str
@@ -476,6 +476,7 @@ class Identity(ApiStruct, frozen=True):
     deletion_time: datetime | None = msgspec.field(default=None, name="deletionTimestamp")
     creation_timestamp: str = ""  # RFC 3339 in UTC, so the text sorts like the time
     annotations: Mapping[str, str] = {}
+    topic_id: str | None = None
 
     @property
     def key(self) -> str:
@@ -616,7 +617,8 @@ class Resource(PartialResource):
         """
         if written is None:
             raise ResourceGone(f"{self.identity.key} was deleted")
-        latest, identity = parse_partial_resource(written), self.identity
+        latest = parse_partial_resource(written)
+        identity = structs.replace(self.identity, topic_id=latest.identity.topic_id)
         if latest.identity.generation == identity.generation:
             identity = structs.replace(
                 identity, resource_version=latest.identity.resource_version, finalizers=latest.identity.finalizers
@@ -631,7 +633,9 @@ def parse_partial_resource(raw: JsonObject) -> PartialResource:
     Raises:
         SpecInvalid: the metadata is incomplete.
     """
-    return PartialResource(raw, _convert(raw.get("metadata"), Identity, path="metadata"))
+    identity = _convert(raw.get("metadata"), Identity, path="metadata")
+    topic_id = get_object(raw, "status", "topic").get("id")
+    return PartialResource(raw, structs.replace(identity, topic_id=str(topic_id) if topic_id else None))
 
 
 def parse_resource(raw: JsonObject) -> Resource:
