@@ -72,11 +72,14 @@ def has_ended(cluster: ModelCluster, case: Case) -> bool:
     lacks_old_data = all(each.state is None for each in cluster.replicas.values() if each.topic_id == FIRST_ID)
     has_lost_pods = cluster.were_pods_deleted or (case.accident is not None and lacks_old_data and not has_moved)
     if Fault.RESOURCE_IS_DELETED in struck and has_lost_pods:
-        return cluster.has_condition("Stalled") or (case.accident is not None and not cluster.has_condition("Ready"))
+        is_advised = cluster.has_condition("Stalled") or f"the id {FIRST_ID} still has the data" in str(cluster.status)
+        return is_advised or (case.accident is not None and not cluster.has_condition("Ready"))
     if case.accident is None:
         return False
     if not cluster.has_copy:
         return not cluster.has_condition("Ready")
+    if is_reverted and case.delay_seconds and cluster.step == "Switching":  # The lost Kafka may have the record.
+        return "may have recorded the switch" in cluster.problem
     if is_reverted:
         return not has_moved and cluster.step in (None, "Cancelled") and cluster.has_one_deployment
     # Without all its pods, a rescue waits for a person.

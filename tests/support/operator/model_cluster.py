@@ -109,6 +109,7 @@ class ModelCluster:
         self._hit_addresses: set[str] = set()  # of the processes that a fault ends
         self._bound_id: str | None = None  # when `arm` was called
         self._is_outage_excused = True
+        self._was_deleted_after_move = False
         self._tasks: set[asyncio.Task[Any]] = set()
         self._operator: asyncio.Task[None] | None = None
         self._wake = asyncio.Event()
@@ -228,6 +229,8 @@ class ModelCluster:
             self._end_process(address)  # `FakeKube` removes the pods of a deleted Deployment at once
         endpoints = [self.replicas[pod["status"]["podIP"]] for pod in list_endpoints(self._kube, "demo", "store")]
         self._is_outage_excused &= all(replica.read_eventually() is None for replica in endpoints)
+        if self._was_deleted_after_move and self.world.deployment is None:  # The keeper has gone a moment later.
+            self.were_pods_deleted = self._is_outage_excused = True
         assert endpoints or self._is_outage_excused, "the Service has no endpoint"
         self.takes_writes = False
         for replica in self.replicas.values():
@@ -428,6 +431,7 @@ class ModelCluster:
 
     def _delete_resource(self) -> None:
         is_guarded = self.has_condition("LastCopy") and self.struck == [Fault.RESOURCE_IS_DELETED]
+        self._was_deleted_after_move = self.step in ("Done", "Cancelled") and not self.has_condition("LastCopy")
         self._kube.delete("demo", "store", now=self.world.now.isoformat())
         assert self.world.deployment is not None or not is_guarded, "the deletion has ended the last copy"
         self.were_pods_deleted |= self.world.deployment is None

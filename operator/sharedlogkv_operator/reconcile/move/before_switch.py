@@ -56,6 +56,8 @@ async def cancel(run: MoveRun) -> None:
     if await _resume_old_store(run):
         await delete_second_deployment(run.parts.kube, run.resource, run.move.topic_id)
         await run.save(step=Step.CANCELLED, problem=None, stop_time=run.move.stop_time and run.now)
+    elif not run.has_left and pods.find_writer(run.old) is None:
+        await run.save(problem="it can't be cancelled before the old topic answers, which may have recorded the switch")
 
 
 async def record_failure(run: MoveRun, problem: str) -> None:
