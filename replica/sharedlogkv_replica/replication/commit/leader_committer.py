@@ -172,7 +172,7 @@ class LeaderCommitter(Committer):
     def append_switch(self, build_record: Callable[[], Ownership]) -> "asyncio.Future[None]":
         """Queue a batch with the record of a switch. `build_record` sees the effect of all earlier batches.
 
-        The future ends when the log has the batch. Its errors are those of `build_record`, and:
+        The future is done when the log has the batch. It fails if `build_record` raises, or with:
             NoLeader, LogUnavailable: nothing was written.
             OutcomeUnknown: the term has ended, and the next one shows the outcome.
         """

@@ -66,7 +66,7 @@ async def remove_request(store: RescuedStore) -> None:
 async def _require_request(store: RescuedStore, now: Progress) -> None:
     spec, changes = now.get("spec"), now.request.changes if now.request else {}
     if reverted := build_patch(spec, apply_patch(spec, changes)):
-        await cancel(store)  # the remaining fields would move the store to a place that nobody has chosen
+        await cancel(store)  # Half of the change might name a topic or a Kafka that the user did not choose.
         problem = f"a tool has reverted {json.dumps(reverted)}, so the move is cancelled"
         raise refuse(f"{problem}; the change belongs in git: put {json.dumps(changes)} into the spec of your manifest")
     if not (now.move or now.is_move_wanted):

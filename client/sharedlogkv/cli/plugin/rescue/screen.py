@@ -37,7 +37,7 @@ def build_plan_json(plan: RescuePlan) -> Manifest:
 
 
 def format_result(plan: RescuePlan, summary: Summary | None, move: Manifest) -> tuple[list[str], Manifest]:
-    """Return the result as a line and as JSON. `move` is `status.move`; the other figures are those of the file."""
+    """Return the result as a line and as JSON. `move` is `status.move`, and `summary` describes the saved file."""
     counts: Manifest = {"keys": None, "leases": None}
     counts |= {kind.replace("items", "keys"): count for kind, count in (summary.totals if summary else {}).items()}
     counts["keys"] = move.get("keys", counts["keys"])
