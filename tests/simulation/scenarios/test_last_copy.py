@@ -183,6 +183,18 @@ async def test_an_incomplete_replica_leads_only_after_the_last_complete_one_is_g
     assert await replaced.warnings() == ["BeginningLost"]
 
 
+@scenario(replicas=1, lease_seconds=1)
+async def test_a_complete_replica_answers_a_newcomer_although_the_log_has_lost_its_report(store):
+    _, (keeper,) = await take_lock(store)
+    store.broker.delete_before(store.broker.end)
+    await store.until(lambda: keeper.app.replica.state.difference_reports.find_offset(keeper.name), "its report")
+    store.broker.delete_before(store.broker.end)
+    term = (await keeper.status())["leader"]["term"]
+    new = await join_by_replay(store, 20)
+    assert (new.is_ready, new.logged("claiming the leadership")) == (False, [])
+    assert (await keeper.status())["leader"]["term"] == term
+
+
 @scenario()
 async def test_a_lost_tail_after_a_lost_beginning_drops_no_map(store):
     _, replicas = await take_lock(store)
