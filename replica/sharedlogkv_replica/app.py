@@ -495,7 +495,8 @@ def _encrypt_if_configured(log: SharedLog, config: Config) -> SharedLog:
     from sharedlogkv_replica.log.encrypted.log import EncryptedLog  # noqa: PLC0415 # a plain store starts sooner
 
     keyring = Keyring(config.encryption_keys_dir, config.encryption_key)
-    return EncryptedLog(log, keyring, writes=config.write_mode is not WriteMode.READ_ONLY)
+    mode = config.write_mode
+    return EncryptedLog(log, keyring, writes=mode is not WriteMode.READ_ONLY, has_leader=mode is WriteMode.LEADER)
 
 
 def _leader_settings(config: Config, jitter: float) -> LeaderSettings | None:

@@ -71,7 +71,7 @@ class EncryptedCodec(TopicCodec):
         return plain
 
     def judge(self, facts: list[str], breaches: list[str]) -> None:
-        facts.append(f"the encrypted topic announces {len(self._decrypter.announced_ids)} keys after its first one")
+        facts.append(f"the encrypted topic announces {len(self._decrypter.announced)} keys after its first one")
         breaches += [f"a record of {key!r} is plain or not authentic" for key in sorted(self._unauthentic_keys)]
 
 

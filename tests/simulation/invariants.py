@@ -21,6 +21,7 @@ from sharedlogkv_replica.core.keys import is_user_key
 from sharedlogkv_replica.core.records import LogRecord
 from tests.chaos.http_client import ADMIN_PORT
 from tests.simulation.donor_faults import donor_lies
+from tests.simulation.encryption_faults import change_key, forge_names
 from tests.simulation.faults import (
     MAP_FAULTS,
     break_broker,
@@ -43,6 +44,8 @@ _SHORT_TAIL_MS: Final = 60_000
 _ASK_SECONDS: Final = 1.5
 _ALARMS_OF_FAULTS: Final = {
     break_broker: {"WritesRefused"},
+    change_key: {"EncryptionKeyMissing"},
+    forge_names: {"RecordDisplaced", "lastCopy"},
     mislead: {"TopicLost", "lastCopy", "detached"},
     stop_writes: {"WritesStopped"},
     fall_behind_compaction: {"detached", "incomplete", "DeletionsMayBeMissing"},
@@ -212,4 +215,7 @@ async def read_alarms(replica: Replica) -> set[str] | None:
         "detached": described["detached"],
         "skipped": status["store"]["skippedTo"],
     }
-    return {warning["reason"] for warning in status["warnings"]} | {flag for flag, is_set in flags.items() if is_set}
+    reasons = {warning["reason"] for warning in status["warnings"]}
+    if replica.broker.forged:
+        reasons.discard("ForgedRecords")  # it lasts until a restart
+    return reasons | {flag for flag, is_set in flags.items() if is_set}

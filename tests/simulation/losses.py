@@ -31,6 +31,7 @@ from sharedlogkv_replica.core.records import START, Position
 from tests.simulation.admin import Admin
 from tests.simulation.clients.lasting import LastingClients
 from tests.simulation.donor_faults import donor_is_old
+from tests.simulation.encryption_faults import forge_names
 from tests.simulation.faults import MAP_FAULTS, fall_behind_compaction, kill, mislead, stop
 from tests.simulation.invariants import Invariants, read_alarms
 from tests.simulation.model import replay_keys
@@ -395,7 +396,7 @@ class Losses:
     async def _run_faults(self) -> None:
         """Replace the leader, and let the run's faults hit all replicas but the keeper."""
         scene, nemesis = self._scene, self._nemesis
-        left_out = (*MAP_FAULTS, donor_is_old, fall_behind_compaction)
+        left_out = (*MAP_FAULTS, donor_is_old, fall_behind_compaction, forge_names)
         faults = [fault for fault in scene.settings.faults if fault not in left_out] or [kill]
         with nemesis.holding(scene.keeper):
             for leader in [replica for replica in nemesis.free_replicas if replica.has_term]:

@@ -7,6 +7,7 @@ from typing import Final
 
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.simulation.donor_faults import DONOR_FAULTS
+from tests.simulation.encryption_faults import ENCRYPTION_FAULTS
 from tests.simulation.faults import FAULTS, MAP_FAULTS
 from tests.simulation.settings import Loss
 from tests.simulation.world.world import Message
@@ -68,6 +69,8 @@ class Rare(enum.StrEnum):
     ENCRYPTED = "the topic is encrypted"
     ENCRYPTED_LOSS = "an encrypted topic loses records"
     SEVERAL_KEYS = "a replay needs several encryption keys"
+    MISSING_KEY = "a running replica lacks an announced key"
+    REPEATED_KEY = "a leader repeats a displaced key"
 
 
 JUDGED: Final = (
@@ -92,7 +95,9 @@ _DRAWN_STATES: Final = (
 DRAWN: Final = (*(mode.value for mode in WriteMode), *Loss, *_DRAWN_STATES)
 """The goals that follow from a seed's draws, whatever the timing. So one seed is enough for each."""
 
-GOALS: Final = sorted({*Rare, *JUDGED, *DRAWN, *(fault.__name__ for fault in (*FAULTS, *DONOR_FAULTS, *MAP_FAULTS))})
+GOALS: Final = sorted(
+    {*Rare, *JUDGED, *DRAWN, *(fault.__name__ for fault in (*FAULTS, *DONOR_FAULTS, *MAP_FAULTS, *ENCRYPTION_FAULTS))}
+)
 """All that the fixed seeds must reach."""
 
 _GIVEN_UP: Final = "a start from a peer was given up"

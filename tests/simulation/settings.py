@@ -7,13 +7,14 @@ A seed enables only some clients and faults, because rare orders of events hide 
 import enum
 import random
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final, Self, TypeVar
 
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.chaos.replicas import ETCD_PORT
 from tests.simulation.clients.etcd import PROGRESS_SECONDS
 from tests.simulation.donor_faults import DONOR_FAULTS
+from tests.simulation.encryption_faults import ENCRYPTION_FAULTS
 from tests.simulation.faults import FAULTS, MAP_FAULTS, Breakage, fall_behind_compaction, kill
 
 T = TypeVar("T")
@@ -139,7 +140,7 @@ class Settings:
         has_one_keeper = has_leader and len(losses) > 1 and chance.random() < 0.4
         if has_one_keeper:
             losses = chance.choices(_SURVIVED_LOSSES, k=3)
-        return cls(
+        settings = cls(
             write_mode=write_mode,
             features=features,
             closure=chance.choice(closures),
@@ -161,6 +162,9 @@ class Settings:
             far_seconds=chance.choice((0, 0, 0, 0.03, 0.1)) if is_patient and not is_slow else 0,
             has_one_keeper=has_one_keeper,
         )
+        if settings.is_encrypted:
+            return replace(settings, faults=faults + some(ENCRYPTION_FAULTS[: None if has_leader else -1], 0.8))
+        return settings
 
     @property
     def has_leader(self) -> bool:

@@ -60,6 +60,7 @@ class Replica:
         self.app: App | None = None
         self.meter = FixedMeter()
         self._store = store
+        self.broker = store.broker
 
     def start(self, *, clock_rate: float = 1.0) -> None:
         """Start a process. Its monotonic clock has a random origin."""

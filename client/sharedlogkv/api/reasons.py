@@ -132,6 +132,8 @@ class Reason(StrEnum):
                "loss only if no pod has the keys.")
     ENCRYPTION_KEY_MISSING = Row("EncryptionKeyMissing", Kind.STALL, Mark.LOSS, rank=40, table=Table.LOSSES,
         advice="Put the key into the Secret. If it is lost, name a new key, and rescue the store.")
+    RECORD_DISPLACED = Row("RecordDisplaced", Kind.STALL, Mark.LOSS, rank=45, table=Table.LOSSES,
+        advice="Remove other programs' Write ACLs. A leader repairs the topic. Without one, rescue the store.")
     LOSS_SUSPECTED = Row("LossSuspected", Kind.RISK, Mark.LOSS, table=Table.LOSSES,
         advice="The pods in the message name no cause, or do not answer. Read their logs.", command=LOGS)
 
@@ -140,7 +142,7 @@ class Reason(StrEnum):
         advice="[Another program](topic-format.md#foreign-records) may have overwritten conditional writes. Remove its "
                "Write ACL. Restart the replicas to clear the reason.", command="kubectl slkv restart {name} {options}")
     FORGED_RECORDS = Row("ForgedRecords", Kind.LOG, rank=140, table=Table.RISKS,
-        advice="Remove other programs' Write ACLs.")
+        advice="Remove other programs' Write ACLs. The replicas' logs have the offsets. A restart clears the reason.")
     NEW_TOPIC_NEEDED = Row("NewTopicNeeded", Kind.RISK, table=Table.RISKS,
         advice="A [move](moving.md#move-to-another-topic) applies `spec.encryption`.", command=RESCUE)
     SETTINGS_REVERTED = Row("SettingsReverted", Kind.RISK, Mark.USABLE, table=Table.RISKS,
@@ -313,7 +315,7 @@ class Reason(StrEnum):
         advice="Nothing was restored, because the image is too old. Follow the message.")
 
     # The resource and its children.
-    ENCRYPTION_KEY_PENDING = Row("EncryptionKeyPending", Kind.CHANGE, table=Table.RESOURCE,
+    ENCRYPTION_KEY_PENDING = Row("EncryptionKeyPending", Kind.CHANGE, rank=245, table=Table.RESOURCE,
         advice="Wait for the pods.", command=_PODS)
     TOPIC_ENCRYPTED = Row("TopicEncrypted", Kind.STALL, table=Table.RESOURCE,
         advice="Set `spec.encryption`.", command=EDIT)

@@ -234,6 +234,7 @@ class BatchHeader:
             which the leader had read the log. Otherwise 0.
         checkpoint_epoch: the leader's epoch if any lease has a checkpoint (`core/lease/checkpoint_epoch.py`). Otherwise
             0.
+        repeats: True if the batch writes keys again with their old revisions (`log/forgeries.py`). It changes no key.
         digest: the leader's state before the batch (`core/digests.py`). Most batches under load have none. It
             says nothing about the batch itself, so `==` ignores it.
     """
@@ -247,6 +248,7 @@ class BatchHeader:
     rewrites_below: int = 0
     checkpoint_epoch: int = 0
     digest: Digest | None = field(default=None, compare=False)
+    repeats: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -595,6 +597,8 @@ def encode_control_record(record: ControlRecord) -> Entry:
                 header_fields["rewritesBelow"] = record.rewrites_below
             if record.checkpoint_epoch:
                 header_fields["checkpointEpoch"] = record.checkpoint_epoch
+            if record.repeats:
+                header_fields["repeats"] = True
             if record.digest is not None:
                 header_fields["digest"] = encode_digest(record.digest)
             return Entry(BATCH_HEADER_KEY, orjson.dumps(header_fields))
@@ -769,6 +773,7 @@ def _decode_batch_header(fields: Mapping[str, object]) -> BatchHeader:
         rewrites_below=_integer(fields.get("rewritesBelow", 0)),
         checkpoint_epoch=_integer(fields.get("checkpointEpoch", 0)),
         digest=decode_digest(fields["digest"]) if "digest" in fields else None,
+        repeats="repeats" in fields,
     )
 
 

@@ -26,7 +26,8 @@ EXTENSION_PREFIX: Final = b"\x00Slkv/"
 
 PREAMBLE_PREFIX: Final = b"\x00Slkv/encryption/"
 ENCRYPTED_PREFIX: Final = b"\x00Slkv/e/"
-"""The keys of an encrypted log's first record, and of its encrypted records (`log/encrypted/`)."""
+ANNOUNCEMENT_PREFIX: Final = b"\x00Slkv/key/"
+"""The keys of an encrypted log's first record, its encrypted records, and its later keys (`log/encrypted/`)."""
 
 _RESERVED: Final = re.compile(rb"\x00(?:[A-Z](?:[\s!-~]?|[\s!-~]{3,})|P[-+\s0-9]{2})")
 _OWN_LETTER_KEYS: Final = frozenset({b"\0B", b"\0L", b"\0N", b"\0S", b"\0T", b"\0U"})

@@ -175,6 +175,11 @@ def _parse_origin(rev: bytes) -> tuple[bytes, int]:
     return rev[created_at : writes_at - 1], int(rev[writes_at : _skip_digits(rev, writes_at)])
 
 
+def list_offsets(offset: Offset, header: BatchHeader) -> range:
+    """Return the offsets of the records after the header at `offset` that belong to its batch."""
+    return range(offset + 1, offset + 1 + header.records)
+
+
 class RevisionTracker:
     """Revision of the store, according to the part of the log that was applied.
 
@@ -182,12 +187,14 @@ class RevisionTracker:
         revision: the revision; 0 if the log is empty.
         leader_offset: offset from which leaders count the revisions; None if offsets number them.
         has_batch: True if a leader has written a batch since this offset.
+        repeated: the offsets of the last batch whose header has `repeats`. Its records are no changes.
     """
 
     def __init__(self) -> None:
         self.revision = Revision(0)
         self.leader_offset: Offset | None = None
         self.has_batch = False
+        self.repeated = range(0)
         self._own_end = 0  # the log has only the store's own records below this position, without a gap
         self._preamble_records = 0  # among them
 
@@ -221,6 +228,8 @@ class RevisionTracker:
             if isinstance(record, BatchHeader):
                 self.revision = record.revision
                 self.has_batch = True
+                if record.repeats:
+                    self.repeated = list_offsets(offset, record)
             elif isinstance(record, (Claim, Resignation)) and not self.has_batch:
                 self.revision = Revision(max(1, self._count_offsets(offset)))
             elif isinstance(record, OffsetNumbering):

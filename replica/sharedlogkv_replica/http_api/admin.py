@@ -140,12 +140,12 @@ class AdminHandler:
     def _readyz(self) -> Response:
         """Return 200 if clients should send requests here.
 
-        A stopping replica still answers requests, but returns 503 here, so that no new clients come.
+        A replica that stops or lacks a key still answers requests, but returns 503 here, so that no new clients come.
         """
         readiness = self._replica.readiness
         if readiness.ready and self._replica.is_moving_in:
             return Response(503, _TEXT, b"MovingIn: the store has not switched to this topic yet\n")
-        if readiness.ready and readiness.reason is not Reason.STOPPING:
+        if readiness.ready and readiness.reason is Reason.SERVING:
             return Response(200, _TEXT, b"ok\n")
         message = readiness.message if self.guard.is_open else "see /status"  # it may name brokers, topics and counts
         return Response(503, _TEXT, f"{readiness.reason.value}: {message}\n".encode())

@@ -36,6 +36,7 @@ from sharedlogkv_replica.errors import LogTruncated, LogUnavailable, RecordTooLa
 from sharedlogkv_replica.log.continuity import Continuity
 from sharedlogkv_replica.log.counters import FAILURES, LogCounters, outcome_of
 from sharedlogkv_replica.log.fenced_writer import FencedWriter
+from sharedlogkv_replica.log.forgeries import Forgeries
 from sharedlogkv_replica.log.keyring import Keyring
 from sharedlogkv_replica.log.own_batches import OwnBatches
 from sharedlogkv_replica.log.standby_pace import StandbyPace
@@ -117,6 +118,7 @@ class SharedLog(ABC):
         own_batches: the batches that a leader applies by itself. `read` may yield them a little later.
         standby_pace: tells when `read` may yield any records a little later.
         keyring: the keys of an encrypted log; None for a plain one.
+        forgeries: the records that `read` has left out of an encrypted log.
     """
 
     def __init__(self, name: str, *, expected_id: str | None, query_timeout_seconds: float | None) -> None:
@@ -125,6 +127,7 @@ class SharedLog(ABC):
         self.own_batches = OwnBatches()
         self.standby_pace = StandbyPace()
         self.keyring: Keyring | None = None
+        self.forgeries = Forgeries()
         self._continuity = Continuity(name, expected_id=expected_id)
         self._query_timeout_seconds = query_timeout_seconds
         self._closed = False
@@ -257,6 +260,10 @@ class SharedLog(ABC):
         Raises:
             EncryptionKeyMissing: they announce a key that is not loaded.
         """
+
+    def hide_name(self, key: bytes) -> bytes:
+        """Return the name under which the log stores the records of `key`. Raises `LogUnavailable` before `open`."""
+        return key
 
     async def beginning(self) -> Position:
         """Return the log's first offset. Compaction does not raise it. Raises the errors of `end`."""

@@ -1,29 +1,28 @@
-"""The keys of an encrypted log: those in a folder, those in memory, and those that the log needs.
+"""The keys of an encrypted log. The log names the valid keys, and a folder only supplies their bytes.
 
 A loaded key stays in memory when its file is removed. So the replica keeps working, and can still be saved.
 
-The log needs a key forever after its first use. So a key is only used for the first time while it is in the folder:
-
-| the file for new records is | the log needs its former key | new records use |
-|---|---|---|
-| changed or removed | yes | the former key |
-| changed | no | the file's new key |
-| removed | no | the newest key that the log needs |
+The log needs a key forever after its announcement. So a key is only announced while the folder has it and all valid
+keys. Until then, new records use the newest valid key.
 """
 
 import logging
+import math
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from sharedlogkv.api.status import KeyRef, KeysStatus
 from sharedlogkv.inputs.files import UnusableFile, read_file
 from sharedlogkv.inputs.topic_keys import derive_key_id, parse_key
-from sharedlogkv_replica.aio import idle
+from sharedlogkv_replica.aio import clock, idle
 from sharedlogkv_replica.errors import EncryptionKeyMissing
 
 logger = logging.getLogger(__name__)
 
 POLL_SECONDS: Final = 1.0
+SPREAD_SECONDS: Final = 120.0
+"""If the file for new records gets another key, the other replicas get this time to load it too. Each kubelet updates
+a mounted Secret at its own time, usually within 90 s."""
 
 
 class KeyLabel(NamedTuple):
@@ -45,18 +44,20 @@ class Keyring:
 
     Attributes:
         loaded: all keys in memory, by id.
+        needed: the valid keys, by id. The log's first key comes first.
     """
 
     def __init__(self, folder: Path, current_name: str) -> None:
         self._folder = folder
         self._current_name = current_name
         self._configured: KeyLabel | None = None  # from the file `current_name`
+        self._spread_at = -math.inf  # `_configured` is not announced before this time
         self._secrets: dict[str, bytes] = {}  # by id
-        self._needed: dict[str, KeyLabel] = {}  # by id, the log's first key first
         self._ids_in_folder: dict[str, str] = {}  # by name
         self._unusable: dict[str, str] = {}  # the reasons, by name
         self._folder_problem = ""
         self.loaded: dict[str, KeyLabel] = {}
+        self.needed: dict[str, KeyLabel] = {}
 
     async def run(self) -> None:
         """Read the folder regularly, until cancelled."""
@@ -84,14 +85,22 @@ class Keyring:
         if key.id not in self.loaded:
             logger.info("loaded an encryption key", extra={"key": name, "id": key.id})
         self.loaded[key.id], self._secrets[key.id], self._ids_in_folder[name] = key, secret, key.id
-        if name == self._current_name and (self._configured is None or self._configured.id not in self._needed):
+        if name == self._current_name:
+            if self._configured not in (None, key) and self.needed:
+                self._spread_at = clock.monotonic() + SPREAD_SECONDS
             self._configured = key
 
     def _choose_current(self) -> KeyLabel | None:
         key = self._configured
-        if key is None or key.id in self._needed or key.id in self._ids_in_folder.values():
+        if key is None or key.id in self.needed:
             return key
-        return next((self.loaded[key_id] for key_id in reversed(self._needed) if key_id in self.loaded), None)
+        if key.id in self._ids_in_folder.values() and not self.has_last_copy and clock.monotonic() >= self._spread_at:
+            return key
+        return next((self.loaded[key_id] for key_id in reversed(self.needed) if key_id in self.loaded), None)
+
+    def list_unretired(self) -> list[KeyLabel]:
+        """Return the loaded keys, except for those that the log has never named and the folder no longer has."""
+        return [key for key in self.loaded.values() if key.id in self.needed or key.id in self._ids_in_folder.values()]
 
     def get_secret(self, key: KeyLabel) -> bytes:
         """Return the bytes of a loaded key."""
@@ -108,11 +117,25 @@ class Keyring:
         return current
 
     def require(self, *keys: KeyLabel) -> None:
-        """Note that the log needs `keys`. Raises `EncryptionKeyMissing` unless all needed keys are loaded."""
+        """Note that the log has announced `keys`. Raises `EncryptionKeyMissing` unless all needed keys are loaded."""
         for key in keys:
-            self._needed.setdefault(key.id, key)
-        if problem := self._describe_unloaded():
-            raise EncryptionKeyMissing(problem)
+            self.needed.setdefault(key.id, key)
+        if self.missing:
+            raise EncryptionKeyMissing(self.missing)
+
+    @property
+    def missing(self) -> str:
+        """The needed keys that are not loaded, and the remedy; empty if the replica can read the log."""
+        missing = [key for key in self.needed.values() if key.id not in self.loaded]
+        return f"{self._describe_missing(missing)}; add the original key under any name" if missing else ""
+
+    @property
+    def delay(self) -> str:
+        """The reason why a changed key is not used yet; empty unless it waits for `SPREAD_SECONDS`."""
+        key = self._configured
+        if key is None or key.id in self.needed or clock.monotonic() >= self._spread_at:
+            return ""
+        return f"the key {key} is new; it is used after {SPREAD_SECONDS:g} s, so that all replicas can load it first"
 
     @property
     def has_last_copy(self) -> bool:
@@ -127,11 +150,11 @@ class Keyring:
                 f"{self._describe_missing(removed)}; this replica has it in memory, but a new one could not start; "
                 "restart no replica, and put the key back, or run `kubectl slkv rescue` with a new key"
             )
-        return self._describe_unloaded()
+        return self.missing
 
     def describe(self) -> KeysStatus:
         """Return the `encryption` object of the `/status` document. Needed keys after the first one are sorted."""
-        needed = [self.loaded.get(key.id, key) for key in self._needed.values()]
+        needed = [self.loaded.get(key.id, key) for key in self.needed.values()]
         current = self._choose_current()
         return KeysStatus(
             key=None if current is None else KeyRef(*current),
@@ -141,11 +164,7 @@ class Keyring:
 
     def _list_removed(self) -> list[KeyLabel]:
         present = self._ids_in_folder.values()
-        return [key for key in self.loaded.values() if key.id in self._needed and key.id not in present]
-
-    def _describe_unloaded(self) -> str:
-        missing = [key for key in self._needed.values() if key.id not in self.loaded]
-        return f"{self._describe_missing(missing)}; add the original key under any name" if missing else ""
+        return [key for key in self.loaded.values() if key.id in self.needed and key.id not in present]
 
     def _describe_missing(self, keys: list[KeyLabel]) -> str:
         return "; ".join(f"the topic needs the key {key}, but {self._explain_absence(key.name)}" for key in keys)

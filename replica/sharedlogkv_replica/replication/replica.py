@@ -23,6 +23,7 @@ from sharedlogkv_replica.core.writes.idempotency import SEEDS, IdempotencyWindow
 from sharedlogkv_replica.core.writes.transactions import Transaction
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import (
+    EncryptionKeyMissing,
     LogUnavailable,
     NoLeader,
     NotReady,
@@ -32,6 +33,7 @@ from sharedlogkv_replica.errors import (
 )
 from sharedlogkv_replica.log.base import LogDescription, SharedLog
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
+from sharedlogkv_replica.replication.follow.displaced_keys import keep_looking_up
 from sharedlogkv_replica.replication.follow.follower import Follower
 from sharedlogkv_replica.replication.follow.load_shedding import LoadShedder
 from sharedlogkv_replica.replication.follow.log_monitor import LogMonitor
@@ -123,6 +125,7 @@ class Replica:
             owner=settings.owner,
             find_beginning=lambda: self.log_monitor.replay_beginning,
             lag_seconds=lambda: self.follower.lag_seconds(clock.unix_ms()),
+            forgeries=log.forgeries,
         )
         self.take_over = TakeOver(self.follower, self.write_mode, require_ready=self.require_ready)
         self.load_shedder = LoadShedder(self.follower, limit_seconds=settings.shed_at_lag_seconds)
@@ -190,6 +193,8 @@ class Replica:
         readiness, reason = self.state.readiness, self.follower.open_transaction.reason or self.log.read_problem
         if self._is_stopping and readiness.ready:
             return _STOPPING
+        if readiness.ready and self.follower.missing_key and self.write_mode is not WriteMode.READ_ONLY:
+            return Readiness(True, Reason.ENCRYPTION_KEY_MISSING, self.follower.missing_key)
         return replace(readiness, message=f"{readiness.message}; {reason}") if reason else readiness
 
     @property
@@ -205,8 +210,8 @@ class Replica:
             raise NotReady(f"{readiness.reason.value}: {readiness.message}")
 
     def explain(self, error: ReplicaError) -> ReplicaError:
-        """Return the error of a request that has waited. If an open transaction holds up the log, the error says so."""
-        reason = self.follower.open_transaction.reason
+        """Return the error of a request that has waited. If something holds up the log, the error names it."""
+        reason = self.follower.missing_key or self.follower.open_transaction.reason
         if reason and isinstance(error, (LogUnavailable, NoLeader, WaitTimeout)):
             return type(error)(f"{error}; {reason}")
         return error
@@ -261,6 +266,7 @@ class Replica:
             tasks.create_task(self.follower.run(), name="follower")
             tasks.create_task(self._auditor.run(), name="auditor")
             tasks.create_task(self.repairer.run(), name="repairer")
+            tasks.create_task(keep_looking_up(self.log, self.state), name="displaced-keys")
 
     async def drain(self) -> None:
         """Wait until a leader has resigned, and no write is queued or in flight. The caller sets the timeout."""
@@ -348,10 +354,12 @@ class Replica:
             WaitTimeout: the log did not acknowledge a barrier within `timeout_seconds`.
             LogUnavailable: the barrier could not be appended.
             OutcomeUnknown: the barrier may have been appended; ask again.
-            LogRefused: this replica has no permission to write to the log, or is read-only.
+            LogRefused: this replica has no permission to write to the log, is read-only, or lacks a key.
         """
         self.state.require_not_left()
         self.state.require_attached()
+        if self.follower.missing_key:
+            raise EncryptionKeyMissing(self.follower.missing_key)
         try:
             return await self.write_path.read_index(timeout_seconds)
         except TimeoutError:

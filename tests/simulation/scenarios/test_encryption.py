@@ -1,12 +1,16 @@
-"""An encrypted store with wrong, new and lost keys, with forged records, and with the largest batches."""
+"""An encrypted store with wrong, new and lost keys, and with the largest batches."""
 
 import asyncio
 import itertools
 
-from sharedlogkv_replica.core.records import START, Entry
+from sharedlogkv_replica.core.records import Entry
+from sharedlogkv_replica.log.encrypted.log import EncryptedLog
+from sharedlogkv_replica.log.keyring import SPREAD_SECONDS, Keyring
+from tests.chaos.http_client import ADMIN_PORT
 from tests.simulation.scenarios.scenario import find_roles, scenario
 from tests.simulation.scenarios.test_last_copy import get, put
 from tests.support.log.encrypted import write_keys
+from tests.support.log.memory import FaultyLog
 
 encrypted = scenario(replicas=0, seeds=[1])
 
@@ -137,11 +141,63 @@ async def test_a_replica_that_lacks_the_leaders_new_key_waits_for_it_and_disturb
         await asyncio.sleep(1)
     assert (await other.status())["leader"]["term"] == term
     assert "EncryptionKeyMissing" in await lacking.warnings()
-    assert await get(lacking, level="linearizable") in (503, 504)
+    for reply in (
+        await lacking.ask("GET", "/v1/kv/lock?consistency=linearizable"),
+        await lacking.ask("GET", "/readyz", port=ADMIN_PORT),
+    ):
+        assert (reply.status, b"'second'" in reply.body) == (503, True)
+    assert await get(lacking) == "ada"
 
     give_keys(lacking, "second")
     await asyncio.sleep(15)
     assert (await get(lacking, level="linearizable"), await lacking.warnings()) == ("29", [])
+
+
+@encrypted
+async def test_a_follower_with_a_new_key_announces_nothing(store):
+    leader, follower = await start_with_lock(store)
+    give_keys(follower, "second")
+    await follower.stop()
+    await store.start()
+    follower.process.call_soon(follower.app.replica.skip_revisions, 100)  # so that it appends a report
+    await asyncio.sleep(10)
+    for each in (leader, follower):
+        assert (await put(each, "key"), await list_needed(each)) == (204, ["first"])
+
+
+@encrypted
+async def test_a_leader_that_lacks_a_key_resigns_and_says_so_to_its_clients(store):
+    """A follower of release 0.4.0 announces its key by itself."""
+    leader, follower = await start_with_lock(store)
+    announcer = EncryptedLog(FaultyLog(store.broker), Keyring(give_keys(follower, "second"), "second"))
+    await asyncio.sleep(3)
+    await announcer.open()
+    await announcer.append([Entry(b"\0Slkv/unknown", None)], timeout_seconds=5)
+    await asyncio.sleep(5)
+    assert (leader.has_term, follower.has_term, await put(follower, "lock", "bob")) == (False, True, 204)
+    follower.kill()
+    await asyncio.sleep(20)
+    reply = await leader.ask("PUT", "/v1/kv/lock", body=b"eve")
+    assert (leader.has_term, reply.status, b"'second'" in reply.body) == (False, 503, True)
+
+    give_keys(leader, "second")
+    await find_roles(store)
+    assert await get(leader, level="linearizable") == "bob"
+
+
+@encrypted
+async def test_a_key_under_the_former_name_is_used_once_the_other_replicas_had_time_to_load_it(store):
+    leader, follower = await start_with_lock(store)
+    for each in (leader, follower):
+        folder = write_keys(each.options["encryption-keys-dir"], "new")
+        (folder / "first").rename(folder / "previous")
+        (folder / "new").rename(folder / "first")
+        await asyncio.sleep(SPREAD_SECONDS / 3)
+        assert (await each.warnings(), await list_needed(each)) == (["EncryptionKeyPending"], ["previous"])
+    await asyncio.sleep(SPREAD_SECONDS)
+    for each in (leader, follower):
+        assert (await put(each, "key"), await list_needed(each)) == (204, ["previous", "first"])
+        assert (await each.warnings(), each.logged("the log is unreachable")) == ([], [])
 
 
 @encrypted
@@ -156,33 +212,6 @@ async def test_a_replica_keeps_a_removed_key_and_says_that_it_has_the_last_copy(
     give_keys(replica, "first")
     await asyncio.sleep(5)
     assert (await replica.warnings(), (await replica.status())["map"]["lastCopy"]) == ([], False)
-
-
-@encrypted
-async def test_forged_records_are_reported_and_change_nothing(store):
-    replicas = await start_with_lock(store)
-    store.broker.append([Entry(b"lock", b"eve", b"3 2 2"), Entry(b"\0Slkv/auth/user/eve", b"{}"), Entry(b"\0S", b"{}")])
-    await asyncio.sleep(3)
-    for each in replicas:
-        assert (await get(each), await each.warnings()) == ("ada", ["ForgedRecords"])
-        assert await each.metric("slkv_replica_log_forged_records_total") == 3
-
-    names = {key for _, key, _, _ in store.broker.fetch(START).records if key.startswith(b"\0Slkv/e/")}
-    store.broker.append([Entry(name, None) for name in sorted(names)])
-    await asyncio.sleep(10)
-    for each in replicas:
-        assert (await get(each), await each.warnings()) == ("ada", ["RecordLost", "ForgedRecords"])
-        assert (await put(each, "key"), (await each.status())["map"]["complete"]) == (204, True)
-        assert (await each.ask("GET", "/v1/kv/lock?revision=2")).body == b"ada"
-
-    store.broker.compaction_lag_seconds = 10
-    await asyncio.sleep(11)
-    store.broker.compact()
-    give_keys(new := store.add_replica(), "first")
-    new.options["start-from"] = "log"
-    await assert_refuses(new, "MapIncomplete", "may lack data")
-    for each in replicas:
-        assert (await get(each), (await each.status())["map"]["lastCopy"]) == ("ada", True)
 
 
 @encrypted

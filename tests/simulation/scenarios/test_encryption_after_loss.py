@@ -2,6 +2,7 @@
 
 import asyncio
 
+from sharedlogkv_replica.core.keys import ANNOUNCEMENT_PREFIX
 from tests.simulation.scenarios.scenario import scenario
 from tests.simulation.scenarios.test_encryption import (
     assert_refuses,
@@ -51,3 +52,16 @@ async def test_a_deleted_key_stays_deleted_if_a_new_replica_has_found_the_log_wi
     await new.stop()
     await store.start()
     assert await get(new) == 404
+
+
+@encrypted
+async def test_a_key_stays_valid_if_the_log_loses_only_its_announcement(store):
+    (replica,) = await start_with_lock(store, 1)
+    await switch_key(store, "second")
+    assert await put(replica, "lock", "bob") == 204
+    own_records = replica.app.replica.store.own_records.newest
+    (offset,) = [record[0] for key, record in own_records.items() if key.startswith(ANNOUNCEMENT_PREFIX)]
+    await replica.stop()
+    store.broker.lose_between(offset, offset + 1)
+    await store.start()
+    assert (await get(replica), await list_needed(replica)) == ("bob", ["first", "second"])

@@ -49,7 +49,9 @@ class Broker(MemoryBroker):
 
     Attributes:
         process: carries out the appends.
-        decrypt: returns the plain form of a stored batch, for `records` and all listeners.
+        decrypt: returns the plain form of a stored batch, for `records`.
+        select_changes: returns the records of a stored append that the listeners get.
+        forged: the records that `forge` has appended.
         listeners: called for each appended record.
         batch_listeners: called with the records of each append, before `listeners`.
         losses: the log's end after each `lose_from`.
@@ -67,6 +69,8 @@ class Broker(MemoryBroker):
     def __init__(self, network: Network, **settings: Any) -> None:
         super().__init__(**settings)
         self.decrypt: Callable[[Batch], Batch] = lambda batch: batch
+        self.select_changes: Callable[[Batch], Sequence[LogRecord]] = lambda batch: batch.records
+        self.forged: set[Entry] = set()
         self.listeners: list[Callable[[LogRecord], None]] = []
         self.batch_listeners: list[Callable[[Sequence[LogRecord]], None]] = []
         self.losses: list[Position] = []
@@ -82,6 +86,7 @@ class Broker(MemoryBroker):
         self._network = network
         self._waiters: list[asyncio.Future[None]] = []
         self._batches: list[tuple[Position, ProducerIdentity]] = []  # the end of each batch under a claim
+        self._uncleanable: list[Offset] = []
         self._out_of_sequence: set[ProducerIdentity] = set()
         self._gaps: list[tuple[range, Sequence[str]]] = []  # of each bad copy, with its readers
         now = self.process.unix_seconds
@@ -125,7 +130,7 @@ class Broker(MemoryBroker):
             self._batches.append((self.end, producer))
         stored = self.stored.part(len(self._records) - (self.end - first), len(self._records), self.end)
         self._network.trace.update(repr(stored.records).encode())
-        if appended := self.decrypt(stored).records:
+        if appended := self.select_changes(stored):
             for batch_listener in self.batch_listeners:
                 batch_listener(appended)
         for record in appended:
@@ -136,7 +141,19 @@ class Broker(MemoryBroker):
     def compact_below(self, end: Position) -> None:
         """See `MemoryBroker.compact_below`."""
         with clock.use(self._clock):
-            super().compact_below(end)
+            super().compact_below(min([end, *self._uncleanable]))
+
+    @contextmanager
+    def compacting_only_below(self, offset: Offset) -> Iterator[None]:
+        """Keep the cleaner from the records from `offset` on during the block."""
+        self._uncleanable.append(offset)
+        yield
+        self._uncleanable.remove(offset)
+
+    def forge(self, entries: Sequence[Entry]) -> Offset:
+        """Append records as a program that has no valid key. Return the first offset."""
+        self.forged.update(entries)
+        return self.append(entries)
 
     def lose_from(self, end: Position) -> None:
         """See `MemoryBroker.lose_from`. As Kafka does, the broker takes what it knows of producers from the rest."""

@@ -4,9 +4,14 @@ import base64
 import hashlib
 from pathlib import Path
 
+import msgspec
+
+from sharedlogkv.inputs.topic_keys import derive, derive_key_id
+from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.log.encrypted.log import EncryptedLog
 from sharedlogkv_replica.log.encrypted.preamble import GUARDS, choose_naming
-from sharedlogkv_replica.log.encrypted.record_cipher import Encrypter
+from sharedlogkv_replica.log.encrypted.record_cipher import CIPHER_PURPOSE, Encrypter
+from sharedlogkv_replica.log.encrypted.xaes import IV_BYTES, SALT_BYTES, derive_gcm
 from sharedlogkv_replica.log.keyring import Keyring
 
 PREAMBLE_RECORDS = 1 + len(GUARDS)
@@ -23,6 +28,13 @@ def write_keys(folder: Path, *names: str) -> Path:
     for name in names:
         (folder / name).write_bytes(base64.b64encode(build_key(name)) + b"\n")
     return folder
+
+
+def forge_record(key_name: str, name: bytes, entry: Entry, *, salt: bytes = bytes(SALT_BYTES)) -> Entry:
+    """Return `entry` as a holder of one test key can write it, under a name from the log."""
+    secret, iv = build_key(key_name), bytes(IV_BYTES)
+    body = derive_gcm(derive(secret, CIPHER_PURPOSE), salt).encrypt(iv, msgspec.msgpack.encode(entry.parts()), name)
+    return Entry(name, b"\x01" + bytes.fromhex(derive_key_id(secret))[:4] + salt + iv + body)
 
 
 class EncryptedSite:

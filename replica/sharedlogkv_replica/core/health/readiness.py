@@ -23,7 +23,8 @@ class Reason(enum.Enum):
     """Not ready: the log does not exist, has no topic id, has unsuitable or unreported settings, or denies access. The
     message has the log's own error. Correct the topic or its ACLs."""
     ENCRYPTION_KEY_MISSING = "EncryptionKeyMissing"
-    """Not ready: the topic needs a key that the replica lacks. Add the key; no restart is needed."""
+    """Not ready: the topic needs a key that the replica lacks. Add the key; no restart is needed. A replica that was
+    ready before still answers `eventual` reads."""
     TOPIC_NOT_ENCRYPTED = "TopicNotEncrypted"
     """Not ready: the replica has encryption keys, but the topic is plain."""
     TOPIC_ENCRYPTED = "TopicEncrypted"
@@ -53,8 +54,7 @@ class Readiness:
     """Readiness of a replica for data requests.
 
     Attributes:
-        ready: True if the replica answers data requests. New requests may be routed to it unless `reason` is
-            `STOPPING`.
+        ready: True if the replica answers data requests. New requests may be routed to it if `reason` is `SERVING`.
         reason: the reason, as one word for programs.
         message: the reason, as one sentence for people: the problem, and how it ends.
     """

@@ -119,7 +119,7 @@ class ChangeScan:
             time_ms = origin.logged_ms
             if offset >= self._end:
                 break
-            is_change = key is not None and is_user_key(key)
+            is_change = key is not None and is_user_key(key) and offset not in self._revisions.repeated
             rev = find_rev(offset, header, self._revisions) if is_change else FOREIGN_REV
             if offset > self.position:
                 is_led = rev is header if is_change else key in _KEYS_OF_LEADERS

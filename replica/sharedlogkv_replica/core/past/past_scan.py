@@ -275,9 +275,12 @@ class PastScan:
 
     def _add_change(self, change: Change, step: ScanStep, *, is_numbered: bool) -> None:
         key, rev, value, _ = change
+        is_repeat = self.position - 1 in self._revisions.repeated
+        if is_repeat and self._predecessors.has_record(key, rev):
+            return
         is_numbered = is_numbered and not (self._is_rewrite and self.position <= self._batch_end)
         predecessor = self._predecessors.add(key, rev, deletes=value is None, is_numbered=is_numbered)
-        self._check_predecessor(predecessor)
+        self._check_predecessor(Predecessor.MISSING if is_repeat else predecessor)
         if self._point is None and self._admit(change):
             step.changes.append(change)
             if lease_id := lease_of(rev):

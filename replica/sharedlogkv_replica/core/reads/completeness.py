@@ -42,6 +42,8 @@ from sharedlogkv_replica.core.records import START, Batch, LogRecord, Offset, Po
 
 YOUNG_SECONDS: Final = 5.0
 MIN_COMPACTION_LAG_SECONDS: Final = 10.0
+MAX_YOUNG_SECONDS: Final = 600.0
+"""Older records count as compacted even under a longer compaction lag, because it may have been raised since."""
 MAX_CLOCK_SKEW_MS: Final = 60_000  # between a broker and this machine
 
 

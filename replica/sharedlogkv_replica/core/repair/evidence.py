@@ -45,6 +45,7 @@ class Evidence:
         has_lost_beginning: True if the log has lost a beginning that the map has read.
         has_missed_beginning: True if the beginning was already lost when this map's replay began.
         has_skipped_records: True if the map lacks records that were damaged, or deleted before this replica read them.
+        may_lack_displaced: True if compaction may have removed records for forged ones before this replica read them.
         gapless_from, intact_from: as in `Completeness`, but never above the map's position.
         damage: the log's record of its own damage; None if none holds.
         accepted_at: offset of the last `LossAcceptance`; 0 if there is none.
@@ -59,7 +60,7 @@ class Evidence:
         self._check = check
         self._first_offset = first_offset
         self.detachment: Detachment | None = None
-        self.has_lost_beginning = self.has_missed_beginning = self.has_skipped_records = False
+        self.has_lost_beginning = self.has_missed_beginning = self.has_skipped_records = self.may_lack_displaced = False
         self.gapless_from = self.intact_from = START
         self.damage: LogDamage | None = None
         self.accepted_at = self.log_accepted_at = 0
@@ -175,7 +176,7 @@ class Evidence:
         facts = {
             Fact.TOPIC_LOST: self.detachment is Detachment.TOPIC,
             Fact.BEGINNING_LOST: self.has_lost_beginning,
-            Fact.LOG_DAMAGED: self.is_log_suspect,
+            Fact.LOG_DAMAGED: self.is_log_suspect or (self.may_lack_displaced and self._lacks_records),
             Fact.LOSS_ACCEPTED: self.is_given_up,
             Fact.DETACHED: self.detachment is not None,
             Fact.INCOMPLETE: self._lacks_records,

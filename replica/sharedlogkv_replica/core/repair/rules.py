@@ -22,7 +22,7 @@ class Fact(enum.Enum):
 
     TOPIC_LOST = "the topic is gone, or another one has its name"
     BEGINNING_LOST = "the log has lost its beginning since the map read it"
-    LOG_DAMAGED = "an audit has found that the log lacks records"
+    LOG_DAMAGED = "an audit has found that the log lacks records, or forged records may have displaced some"
     LOSS_ACCEPTED = "a person has given up the records that the log lacks"
     DETACHED = "the map can't take the log's next records"
     INCOMPLETE = "the map lacks records that the store once had"

@@ -201,6 +201,9 @@ class Store:
                 old = data.pop(key) if value is None else data.put(key, rev, value, packed)
             else:  # the loader hashes only the entries that remain
                 old = loader.pop(key) if value is None else loader.put(key, rev, value, packed)
+            if old is not None and old[0] == rev and old[1] == value:  # a repeat; the history may share the old object
+                value = old[1]  # noqa: PLW2901 # for the event too
+                (data if loader is None else loader).put(key, rev, value, packed)
             if has_sums:
                 added = 0 if value is None else hash_entry(key, rev, value)
                 key_sum.add(key, added if old is None else added - hash_entry(key, old[0], old[1]))

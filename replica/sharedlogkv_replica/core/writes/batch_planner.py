@@ -188,6 +188,7 @@ class BatchPlanner:
         self._room_bytes = room_bytes
         self._now = now
         self._rewrites_below = 0
+        self._repeats = False
         self._timers = store.leases.timers
         self._has_checkpoints = store.leases.checkpoint_count > 0
         self._requests: dict[str, RecordedRequest] = {}  # by id
@@ -334,8 +335,9 @@ class BatchPlanner:
         self._rewrites_below = position
 
     def add_own_records(self, entries: list[Entry]) -> None:
-        """Add records with reserved keys, whatever the store's limits are. Do not mix this with `add`."""
+        """Add the store's own records and repeats, whatever the store's limits are. Do not mix this with `add`."""
         for entry in entries:
+            self._repeats = self._repeats or entry.rev is not None
             if entry.key.startswith(LEASE_KEY_PREFIX):  # a lease counts for the size
                 self._draft.write_lease(parse_lease_key(entry.key), decode_lease(entry.value or b""))
             else:
@@ -346,19 +348,18 @@ class BatchPlanner:
         self._assert_dense_revisions()
         requests = tuple(self._requests.values())
         epoch = self._timers.checkpoint_epoch if self._timers is not None and self._has_checkpoints else 0
-        return BatchHeader(
-            term, batch, len(self.entries), self.revision, requests, standbys, self._rewrites_below, epoch
-        )
+        records, below = len(self.entries), self._rewrites_below
+        return BatchHeader(term, batch, records, self.revision, requests, standbys, below, epoch, None, self._repeats)
 
     def _assert_dense_revisions(self) -> None:
         """Assert that the records continue the map's revision, and end at the batch's.
 
-        A skip of revisions begins with a control record, which has no revision. Restored keys keep their revisions.
+        A skip of revisions begins with a control record, which has no revision. Restores and repeats keep theirs.
         """
         assert self.revision >= self._map_revision, "a leader never lowers the revision"
         if not self.entries:
             assert self.revision == self._map_revision, "a new revision has a record"
-        elif self._restore is None or self._restore.is_finished:
+        elif not self._repeats and (self._restore is None or self._restore.is_finished):
             first, last = self.entries[0].rev, self.entries[-1].rev
             assert first is None or revision_of(first) == self._map_revision + 1, "a batch takes the next revision"
             assert last is None or revision_of(last) == self.revision, "a batch ends at the revision of its header"

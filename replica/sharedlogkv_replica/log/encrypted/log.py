@@ -1,28 +1,30 @@
 """The wrapper that encrypts a log. A log is encrypted from its first record, or never.
 
-`open` looks at the first record, apart from barriers:
+`open` looks at the first record, apart from barriers and guards:
 
 | first record | `open` |
 |---|---|
 | none | appends a preamble, and looks again |
 | a preamble | takes its naming |
-| an encrypted one, because the beginning is lost | infers the naming; the next batch repeats the preamble's guards |
 | a plain one | raises `TopicNotEncrypted` |
 
-A replica announces its key in front of its first batch. So a replica that never becomes Ready writes nothing.
-If the log has lost the announcement of another key in use, the replica repeats that announcement too.
+If the log lacks earlier offsets, this record may be noise. Then `open` infers the naming from the first authentic
+record, and the next batch repeats the preamble's guards. The table only applies if no record is authentic.
+
+A key is announced in front of a leader's batch. Without a leader, each writer announces its own key. So a replica that
+never becomes Ready writes nothing. If the log has lost the announcement of a key in use, it is repeated.
 """
 
 import asyncio
 import functools
 from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Sequence
-from contextlib import aclosing, asynccontextmanager
+from contextlib import aclosing, asynccontextmanager, suppress
 from dataclasses import replace
 from typing import Final
 
 from sharedlogkv.kafka.tokens import Outage
-from sharedlogkv_replica.core.control_records import ProducerIdentity
-from sharedlogkv_replica.core.keys import ENCRYPTED_PREFIX, PREAMBLE_PREFIX
+from sharedlogkv_replica.core.control_records import BATCH_HEADER_KEY, ProducerIdentity
+from sharedlogkv_replica.core.keys import ANNOUNCEMENT_PREFIX, ENCRYPTED_PREFIX, PREAMBLE_PREFIX
 from sharedlogkv_replica.core.records import BARRIER_KEY, START, Batch, Entry, LogRecord, Offset, Position
 from sharedlogkv_replica.errors import (
     EncryptionKeyMissing,
@@ -32,7 +34,7 @@ from sharedlogkv_replica.errors import (
     RecordTooLarge,
     TopicNotEncrypted,
 )
-from sharedlogkv_replica.log.base import LogDescription, SharedLog
+from sharedlogkv_replica.log.base import LogDescription, SharedLog, batch_bound_bytes
 from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.encrypted.preamble import (
     GUARDS,
@@ -43,65 +45,66 @@ from sharedlogkv_replica.log.encrypted.preamble import (
     parse_naming,
 )
 from sharedlogkv_replica.log.encrypted.record_cipher import (
-    ANNOUNCEMENT_PREFIX,
     GROWTH_BYTES,
     Decrypter,
     Encrypter,
     build_announcement,
+    has_preamble,
     infer_naming,
 )
 from sharedlogkv_replica.log.fenced_writer import AppendBatch, Appended, FencedWriter
+from sharedlogkv_replica.log.forgeries import Forgeries
 from sharedlogkv_replica.log.keyring import KeyLabel, Keyring
 
 PREAMBLE_SECONDS: Final = 30.0
 """Time to find or to append the preamble. It is enough for new connections over a slow link."""
+NOISE_LIMIT_RECORDS: Final = 10_000
+"""A log is plain if it has so many plain records before any authentic one. This spares a scan of a large plain log."""
 
 
 class _Ciphers:
     """The ciphers of a log from one `open` to the next. Raises `EncryptionKeyMissing`."""
 
-    def __init__(self, keyring: Keyring, naming: Naming, *, has_guards: bool) -> None:
-        keyring.require(naming.first_key)
+    def __init__(self, keyring: Keyring, naming: Naming) -> None:
         self._keyring = keyring
-        self._key = keyring.require_current()
-        self._has_guards = has_guards
         self.decrypter = Decrypter(keyring, naming.tag)
         self.adopt(naming)
 
     def adopt(self, naming: Naming) -> None:
         """Use this naming for new records, and forget all announcements. The tag must stay the same."""
+        self._keyring.require(naming.first_key)
+        self._keyring.require_current()
         self.naming = naming
-        self._encrypter = Encrypter(self._keyring, naming, self._key)
-        self.decrypter.announced_ids.clear()
-        self.decrypter.announced_ids.add(naming.first_key.id)
+        self._key = self.decrypter.first_key = naming.first_key
+        self.encrypter = Encrypter(self._keyring, naming, self._key)
+        self.decrypter.announced.clear()
+        self.decrypter.announced[self._key.id] = self._key
 
-    def prepare_batch(self) -> list[KeyLabel]:
-        """Take the keyring's current key for the next batch. Return the keys that this batch must announce."""
-        key = self._keyring.require_current()
-        if key.id != self._key.id:
-            self._key, self._encrypter = key, Encrypter(self._keyring, self.naming, key)
-        keys = {**self.decrypter.used_keys, self._key.id: self._key}
-        return [key for key in keys.values() if key.id not in self.decrypter.announced_ids]
+    def encrypt(self, entries: Sequence[Entry], *, limit_bytes: int) -> tuple[Sequence[Entry], list[KeyLabel]]:
+        """Return the batch to append, and the keys that it announces.
 
-    def encrypt(self, entries: Sequence[Entry], new_keys: Sequence[KeyLabel]) -> Sequence[Entry]:
-        """Return the batch to append. Guards that the log may lack, and the announcements of `new_keys`, come first.
-
+        Guards and announcements that the log may lack come first, if the batch then has at most `limit_bytes`.
         A lone barrier stays plain. It has no secret, and a log may acknowledge the barrier of a fence unwritten.
         """
         if len(entries) == 1 and entries[0].key == BARRIER_KEY:
-            return entries
-        batch = self._encrypter.encrypt(entries)
-        if new_keys:
-            with_first_key = Encrypter(self._keyring, self.naming, self.naming.first_key)
-            batch[:0] = with_first_key.encrypt([build_announcement(key) for key in new_keys])
-        return batch if self._has_guards else [*GUARDS, *batch]
+            return entries, []
+        decrypter, current = self.decrypter, self._keyring.require_current()
+        keys = {**decrypter.used_keys, current.id: current}
+        new_keys = [key for key in keys.values() if key.id not in decrypter.announced]
+        guards = () if decrypter.has_guards else GUARDS
+        if limit_bytes and (new_keys or guards):
+            batch = [*guards, *self._encrypt(current, [*map(build_announcement, new_keys), *entries])]
+            if batch_bound_bytes(batch) <= limit_bytes:
+                self._keyring.require(*new_keys)
+                return batch, new_keys
+        if current.id not in decrypter.announced:
+            current = [key for key in decrypter.announced.values() if key.id in self._keyring.loaded][-1]
+        return self._encrypt(current, entries), []
 
-    def note_appended(self, first: Offset, new_keys: Sequence[KeyLabel], *, added_records: int) -> Offset:
-        """Note that the log has a batch of `encrypt`. Return the offset of the caller's first entry."""
-        if added_records:
-            self._has_guards = True
-            self.decrypter.announced_ids.update(key.id for key in new_keys)
-        return Offset(first + added_records)
+    def _encrypt(self, key: KeyLabel, entries: Sequence[Entry]) -> list[Entry]:
+        if key.id != self._key.id:
+            self._key, self.encrypter = key, Encrypter(self._keyring, self.naming, key)
+        return self.encrypter.encrypt(entries)
 
 
 class EncryptedLog(SharedLog):
@@ -111,17 +114,20 @@ class EncryptedLog(SharedLog):
         inner: the log that stores the records. It counts all calls, limits their time, and notices its replacement.
         keyring: the keys.
         writes: False if the store is only read. Then `open` refuses an empty log.
+        has_leader: True if only a leader may announce a key.
     """
 
     keyring: Keyring
 
-    def __init__(self, inner: SharedLog, keyring: Keyring, *, writes: bool = True) -> None:
+    def __init__(self, inner: SharedLog, keyring: Keyring, *, writes: bool = True, has_leader: bool = False) -> None:
         super().__init__("the log", expected_id=None, query_timeout_seconds=None)
         self.counters, self.throttle = inner.counters, inner.throttle
         self.own_batches, self.standby_pace = inner.own_batches, inner.standby_pace
         self.keyring = keyring
         self._inner = inner
         self._writes = writes
+        self._has_leader = has_leader
+        self._limit_bytes = 0  # of a batch
         self._ciphers: _Ciphers | None = None  # None unless the last `open` has succeeded
         self._last_naming: Naming | None = None
         self._appending = asyncio.Lock()  # `open` may append beside the caller
@@ -139,39 +145,55 @@ class EncryptedLog(SharedLog):
                     await self._append_preamble(description.log_id)
         except TimeoutError:
             raise LogUnavailable(f"the log's first record did not arrive within {PREAMBLE_SECONDS:g} s") from None
-        self._ciphers, self._last_naming = ciphers, ciphers.naming
+        self._ciphers, self._last_naming, self._limit_bytes = ciphers, ciphers.naming, description.batch_limit_bytes
         return replace(description, record_growth_bytes=GROWTH_BYTES)
 
     async def _read_beginning(self) -> _Ciphers | None:
-        """Return the ciphers that the log's first record calls for; None if the log is empty."""
+        """Return the ciphers that the log's first records call for; None if the log is empty."""
         end = max(await self._inner.end(), self._inner.acknowledged_end)
-        if await self._inner.beginning() >= end:
+        beginning = await self._inner.beginning()
+        if beginning >= end:
             return None
+        first: LogRecord | None = None  # apart from neutral ones
+        gapless_end: int = beginning
+        has_encrypted, plain_records = False, 0
         async with aclosing(self._inner.scan()) as batches:
             async for batch in batches:
                 for record in batch.records:
-                    if (ciphers := self._examine(record)) is not None:
-                        return ciphers
-                if batch.position >= end:
-                    return None
+                    offset, key, value, header = record
+                    if key is not None and key.startswith(ENCRYPTED_PREFIX):
+                        has_encrypted = True
+                        if found := infer_naming(self.keyring, key, header if value is None else value):
+                            self.keyring.require(found[0].first_key, found[1])
+                            return _Ciphers(self.keyring, found[0])
+                    else:
+                        plain_records += key != BARRIER_KEY
+                    if first is None and not _is_neutral(record):
+                        first = record
+                        if offset == gapless_end and (beginning == START or self._names_unretired_key(record)):
+                            return self._examine(record, has_encrypted=has_encrypted)
+                    gapless_end += offset == gapless_end
+                if batch.position >= end or plain_records >= NOISE_LIMIT_RECORDS:
+                    return None if first is None else self._examine(first, has_encrypted=has_encrypted)
         raise LogUnavailable("the log was closed")
 
-    def _examine(self, record: LogRecord) -> _Ciphers | None:
-        """Return the ciphers for a log that begins with `record`; None if the record does not tell."""
-        _, key, value, header = record
-        key = key or b""
-        if key.startswith(PREAMBLE_PREFIX):
-            naming = parse_naming(value)
-            return None if naming is None else _Ciphers(self.keyring, naming, has_guards=True)
-        if key.startswith(ENCRYPTED_PREFIX):
-            naming = infer_naming(self.keyring, key, header if value is None else value)
-            if naming is None:
-                raise EncryptionKeyMissing(
-                    "the topic has lost its beginning, and no loaded key fits its first record; add all earlier keys"
-                )
-            return _Ciphers(self.keyring, naming, has_guards=False)
-        if key == BARRIER_KEY or is_preamble(key, value):
-            return None
+    def _names_unretired_key(self, record: LogRecord) -> bool:
+        """Return whether a replica may have written `record` to a log that had lost all records."""
+        with suppress(LogRefused):
+            naming = _parse_first_record(record)
+            return naming is not None and naming.first_key.id in {key.id for key in self.keyring.list_unretired()}
+        return False
+
+    def _examine(self, first: LogRecord, *, has_encrypted: bool) -> _Ciphers:
+        """Return the ciphers for a log that begins with `first`."""
+        if (naming := _parse_first_record(first)) is not None:
+            ciphers = _Ciphers(self.keyring, naming)
+            ciphers.decrypter.has_guards = True
+            return ciphers
+        if has_encrypted:
+            raise EncryptionKeyMissing(
+                "the topic has lost its beginning, and no loaded key fits its records; add all earlier keys"
+            )
         raise TopicNotEncrypted(
             "the replica has encryption keys, but the topic is plain; start it without the keys, and move the store to "
             "a new topic with `kubectl slkv rescue`, or with a backup"
@@ -197,23 +219,21 @@ class EncryptedLog(SharedLog):
 
     def read(self, start: Position) -> AsyncGenerator[Batch, None]:
         """See `SharedLog.read`. It also raises `EncryptionKeyMissing`."""
-        return self._decrypt(self._inner.read(start), self.counters)
+        return self._decrypt(self._inner.read(start), self.counters, self.forgeries)
 
     def scan(self, start: Position = START) -> AsyncGenerator[Batch, None]:
         """See `SharedLog.scan`."""
-        return self._decrypt(self._inner.scan(start), LogCounters())
+        return self._decrypt(self._inner.scan(start), LogCounters(), None)
 
     async def _decrypt(
-        self, batches: AsyncGenerator[Batch, None], counters: LogCounters
+        self, batches: AsyncGenerator[Batch, None], counters: LogCounters, forgeries: Forgeries | None
     ) -> AsyncGenerator[Batch, None]:
         async with aclosing(batches):
             ciphers = self._require_ciphers()
             async for batch in batches:
-                known_preambles = ciphers.decrypter.preamble_records
-                plain = ciphers.decrypter.decrypt(batch, counters)
-                if ciphers.decrypter.preamble_records > known_preambles and batch.records[0][0] > START:
+                if has_preamble(batch) and batch.records[0][0] > START:
                     await self._check_naming(ciphers)
-                yield plain
+                yield ciphers.decrypter.decrypt(batch, counters, forgeries)
 
     async def _check_naming(self, ciphers: _Ciphers) -> None:
         """Follow a new replica that has found the log without any record, and has chosen another first key.
@@ -233,17 +253,32 @@ class EncryptedLog(SharedLog):
             if key is not None and key.startswith(ANNOUNCEMENT_PREFIX):
                 self._require_ciphers().decrypter.note_announcement(value)
 
+    def hide_name(self, key: bytes) -> bytes:
+        """See `SharedLog.hide_name`."""
+        return self._require_ciphers().encrypter.hide_name(key)
+
     async def append(self, entries: Sequence[Entry], *, timeout_seconds: float) -> Offset:
         """See `SharedLog.append`."""
         return await self._append_unfenced(entries, asyncio.get_running_loop().time() + timeout_seconds)
 
     async def _append_unfenced(self, entries: Sequence[Entry], deadline: float) -> Offset:
         ciphers = self._require_ciphers()
-        new_keys = ciphers.prepare_batch()
-        batch = ciphers.encrypt(entries, new_keys)
+        batch, new_keys = ciphers.encrypt(entries, limit_bytes=0 if self._has_leader else self._limit_bytes)
         async with self._appending:
             first = await self._inner.append(batch, timeout_seconds=deadline - asyncio.get_running_loop().time())
-        return ciphers.note_appended(first, new_keys, added_records=len(batch) - len(entries))
+        return self._note_appended(ciphers, batch, first, new_keys, added_records=len(batch) - len(entries))
+
+    def _note_appended(
+        self, ciphers: _Ciphers, batch: Sequence[Entry], first: Offset, new_keys: list[KeyLabel], *, added_records: int
+    ) -> Offset:
+        """Note that the log has a batch of `_Ciphers.encrypt`. Return the offset of the caller's first entry."""
+        if added_records:
+            ciphers.decrypter.has_guards |= added_records > len(new_keys)
+            ciphers.decrypter.announced.update((key.id, key) for key in new_keys)
+        if self.forgeries.displaced:  # a leader plans its next batch before its reader has this one
+            for offset, entry in enumerate(batch, first):
+                self.forgeries.note_authentic(entry.key, offset)
+        return Offset(first + added_records)
 
     def fenced_writer(self) -> FencedWriter:
         """See `SharedLog.fenced_writer`."""
@@ -255,10 +290,10 @@ class EncryptedLog(SharedLog):
         self, append_batch: AppendBatch, entries: Sequence[Entry], producer: ProducerIdentity, deadline: float
     ) -> Appended:
         ciphers = self._require_ciphers()
-        new_keys = ciphers.prepare_batch()
-        batch = ciphers.encrypt(entries, new_keys)
-        first, timestamp_ms = await append_batch(batch, producer, deadline)
-        return ciphers.note_appended(first, new_keys, added_records=len(batch) - len(entries)), timestamp_ms
+        is_claim = self._has_leader and entries[0].key != BATCH_HEADER_KEY  # or a resignation
+        batch, new_keys = ciphers.encrypt(entries, limit_bytes=0 if is_claim else self._limit_bytes)
+        first, time_ms = await append_batch(batch, producer, deadline)
+        return self._note_appended(ciphers, batch, first, new_keys, added_records=len(batch) - len(entries)), time_ms
 
     # --- passed on ---
 
@@ -322,3 +357,17 @@ class EncryptedLog(SharedLog):
 
     async def _find_id(self) -> str | None:
         return await self._inner.identify()
+
+
+def _parse_first_record(record: LogRecord) -> Naming | None:
+    """Return the naming in the first record of a preamble; None for other records. Raises `LogRefused`."""
+    _, key, value, _ = record
+    return parse_naming(value) if key is not None and key.startswith(PREAMBLE_PREFIX) else None
+
+
+def _is_neutral(record: LogRecord) -> bool:
+    """Return whether a record says nothing about the log: a barrier, a guard, or a malformed part of a preamble."""
+    key, value = record[1] or b"", record[2]
+    if key.startswith(PREAMBLE_PREFIX):
+        return not is_preamble(key, value)
+    return key == BARRIER_KEY or is_preamble(key, value)

@@ -10,21 +10,29 @@ The ciphertext has the layout of Tink's X-AES-GCM: the byte 1, the first 4 bytes
 bytes and GCM's tag. Its associated data is the key in the log. The plaintext is a MessagePack array with the five
 fields of `Entry`. Cipher and hash have separate keys, which `topic_keys.derive` makes for the `*_PURPOSE`s below.
 
-A later key is announced before its first use, by a record under the first key. So nobody can forge an announcement, and
-a record under an unknown key is a forgery. Reading never removes a record, because a gap would look like compaction:
+Only the first key, and the keys that it has announced, are valid. A later key is announced in two ways:
+
+- A record under the first key precedes its first use. So a replica can tell a missing key from a forgery.
+- Each of its salts begins with an *endorsement*, which only a holder of the first key can compute. So its records are
+  also valid for a reader that begins in the middle, and after a loss. Release 0.4.0 writes no endorsements.
+
+Reading never removes a record, because a gap would look like compaction:
 
 | record in the log | the replica sees | counter |
 |---|---|---|
-| authentic | its plaintext | |
+| authentic, under a valid key | its plaintext | |
 | announcement of a key that is not loaded | `EncryptionKeyMissing` | |
 | plain barrier | a barrier | |
 | part of a preamble | a deletion of `PREAMBLE_PREFIX`, which has no effect | |
-| any other below `\0Slkv/e/` | a barrier | `forged_records` and `forged_replacements` |
+| any other with the form of a name (`log/forgeries.py`) | a barrier | `forged_records` and `forged_replacements` |
 | any other | a barrier | `forged_records` |
 """
 
+import contextlib
 import hashlib
+import logging
 import os
+import re
 from binascii import b2a_base64
 from collections.abc import Callable, Sequence
 from typing import Final, TypeAlias, final
@@ -33,18 +41,20 @@ import msgspec
 from cryptography.exceptions import InvalidTag
 
 from sharedlogkv.inputs.topic_keys import derive
-from sharedlogkv_replica.core.keys import ENCRYPTED_PREFIX, PREAMBLE_PREFIX
+from sharedlogkv_replica.core.keys import ANNOUNCEMENT_PREFIX, ENCRYPTED_PREFIX, PREAMBLE_PREFIX, is_reserved
 from sharedlogkv_replica.core.records import BARRIER_KEY, Batch, Entry, LogRecord, OriginList
+from sharedlogkv_replica.errors import LogUnavailable
 from sharedlogkv_replica.log.counters import LogCounters
-from sharedlogkv_replica.log.encrypted.preamble import TAG_BYTES, Naming, is_preamble
+from sharedlogkv_replica.log.encrypted.preamble import GUARDS, TAG_BYTES, Naming, is_preamble
 from sharedlogkv_replica.log.encrypted.xaes import IV_BYTES, SALT_BYTES, derive_gcm
+from sharedlogkv_replica.log.forgeries import Forgeries
 from sharedlogkv_replica.log.keyring import KeyLabel, Keyring
+
+logger = logging.getLogger(__name__)
 
 CIPHER_PURPOSE: Final = b"slkv records"
 HASH_PURPOSE: Final = b"slkv names "  # followed by the tag
-
-ANNOUNCEMENT_PREFIX: Final = b"\x00Slkv/key/"
-"""Random digits follow, so that compaction never replaces an announcement with one after the key's first use."""
+ENDORSEMENT_PURPOSE: Final = b"slkv endorses "  # followed by the tag, and the id of the later key
 
 GROWTH_BYTES: Final = 104
 """Upper bound of the bytes that encryption adds to a record."""
@@ -52,6 +62,9 @@ GROWTH_BYTES: Final = 104
 SALT_RECORDS: Final = 1 << 24
 CACHED_SALTS: Final = 256
 
+_ENDORSEMENT_BYTES: Final = 6  # Each guess takes a record. Salt and IV keep 144 random bits.
+_LOGGED_OFFSETS: Final = 100  # of one batch
+_GUARD_KEYS: Final = frozenset(guard.key for guard in GUARDS)
 _HASH_BYTES: Final = 16
 _HASH_CHARACTERS: Final = 22
 _SALT_AT: Final = 5
@@ -59,25 +72,32 @@ _IV_AT: Final = _SALT_AT + SALT_BYTES
 _BODY_AT: Final = _IV_AT + IV_BYTES
 
 _Gcm: TypeAlias = Callable[[bytes, bytes, bytes], bytes]  # takes the IV, the data and the associated data
+_Fields: TypeAlias = tuple[bytes, bytes | None, bytes | None, bytes, int]  # of `Entry`
 
 _pack: Final = msgspec.msgpack.Encoder().encode
-_unpack: Final[Callable[[bytes], tuple[bytes, bytes | None, bytes | None, bytes, int]]] = msgspec.msgpack.Decoder(
-    tuple
-).decode
+_unpack: Final[Callable[[bytes], _Fields]] = msgspec.msgpack.Decoder(_Fields).decode
 
 
 def _build_key_prefix(key: KeyLabel) -> bytes:
     return (b"\x01" + bytes.fromhex(key.id))[:_SALT_AT]
 
 
+def _endorse(keyring: Keyring, naming: Naming, key: KeyLabel) -> bytes:
+    """Return the beginning of each salt of `key`."""
+    if key.id == naming.first_key.id:
+        return b""
+    purpose = ENDORSEMENT_PURPOSE + naming.tag + key.id.encode()
+    return derive(keyring.get_secret(naming.first_key), purpose)[:_ENDORSEMENT_BYTES]
+
+
 def build_announcement(key: KeyLabel) -> Entry:
-    """Return the record which says that the log needs `key`."""
+    """Return the record which says that `key` is valid. Its random digits keep it in front of the key's first use."""
     return Entry(ANNOUNCEMENT_PREFIX + os.urandom(8).hex().encode(), msgspec.json.encode(key))
 
 
 @final
 class Encrypter:
-    """Encrypts records with `key`. It draws a new salt after `salt_records` records."""
+    """Encrypts announcements with the first key, and all else with `key`. A salt serves `salt_records` records."""
 
     def __init__(self, keyring: Keyring, naming: Naming, key: KeyLabel, salt_records: int = SALT_RECORDS) -> None:
         hash_key = derive(keyring.get_secret(naming.first_key), HASH_PURPOSE + naming.tag)
@@ -85,17 +105,21 @@ class Encrypter:
         self._name_prefix = ENCRYPTED_PREFIX + naming.tag
         self._cipher_key = derive(keyring.get_secret(key), CIPHER_PURPOSE)
         self._key_prefix = _build_key_prefix(key)
+        self._endorsement = _endorse(keyring, naming, key)
+        self._announcer: Encrypter | None = Encrypter(keyring, naming, naming.first_key) if self._endorsement else None
         self._salt_records = salt_records
         self._draw_salt()
 
     def _draw_salt(self) -> None:
-        salt = os.urandom(SALT_BYTES)
+        salt = self._endorsement + os.urandom(SALT_BYTES - len(self._endorsement))
         self._salted_prefix = self._key_prefix + salt
         self._encrypt: _Gcm = derive_gcm(self._cipher_key, salt).encrypt
         self._left_records = self._salt_records
 
     def hide_name(self, key: bytes) -> bytes:
-        """Return the key in the log for a real key."""
+        """Return the key in the log for a real key. A name stands for itself, so that the store can delete it."""
+        if key.startswith(self._name_prefix) and is_reserved(key):
+            return key
         hashed = self._begin_hash()
         hashed.update(key)
         return self._name_prefix + b2a_base64(hashed.digest())[:_HASH_CHARACTERS]
@@ -108,6 +132,9 @@ class Encrypter:
         ivs, at = os.urandom(IV_BYTES * len(entries)), 0
         encrypted: list[Entry] = []
         for entry in entries:
+            if self._announcer is not None and entry.key.startswith(ANNOUNCEMENT_PREFIX):
+                encrypted += self._announcer.encrypt([entry])
+                continue
             name, iv = self.hide_name(entry.key), ivs[at : at + IV_BYTES]
             at += IV_BYTES
             plaintext = _pack((entry.key, entry.value, entry.rev, entry.user, entry.time_ms))
@@ -121,41 +148,71 @@ class Decrypter:
     """Decrypts the records of the log with this tag.
 
     Attributes:
-        announced_ids: the keys that the log is known to announce.
+        first_key: announces the other keys. With None, each key counts that is not retired.
+        announced: the keys that the log is known to announce in records, by id, the newest last.
         used_keys: the keys of all authentic records so far, by id. The log may have lost their announcements.
-        preamble_records: number of the records below `PREAMBLE_PREFIX` so far.
+        has_guards: False if the log may lack a guard of its preamble.
     """
 
-    def __init__(self, keyring: Keyring, tag: bytes) -> None:
+    def __init__(self, keyring: Keyring, tag: bytes, first_key: KeyLabel | None = None) -> None:
         self._keyring = keyring
+        self._tag = tag
         self._name_prefix = ENCRYPTED_PREFIX + tag
+        self._name_form = re.compile(re.escape(self._name_prefix) + b"[A-Za-z0-9+/]{%d}" % _HASH_CHARACTERS)
         self._ciphers: dict[bytes, _Gcm] = {}  # by key prefix and salt
-        self.announced_ids: Final[set[str]] = set()
+        self._refused_ids: set[str] = set()  # of loaded keys whose records have come without an announcement
+        self.first_key = first_key
+        self.announced: Final[dict[str, KeyLabel]] = {}
         self.used_keys: Final[dict[str, KeyLabel]] = {}
-        self.preamble_records = 0
+        self.has_guards = False
 
-    def decrypt(self, batch: Batch, counters: LogCounters) -> Batch:
-        """Return the plain form of a batch. Raises `EncryptionKeyMissing`."""
+    def decrypt(self, batch: Batch, counters: LogCounters, forgeries: Forgeries | None = None) -> Batch:
+        """Return the plain form of a batch. With `forgeries`, also note and log the forged records.
+
+        Raises:
+            EncryptionKeyMissing: the log has announced a key that is not loaded.
+            LogUnavailable: the log has announced a key after its first use, because it has lost the first announcement.
+        """
         records: list[LogRecord] = []
-        known_keys = len(self.used_keys)
+        forged_offsets: list[int] = []
         collected, origins = OriginList(), list(batch.origins)  # compiled code reads a list without a call
         for at, record in enumerate(list(batch.records)):
             offset, name, stored_value, header = record
             plaintext = self.authenticate(name, header if stored_value is None else stored_value)
-            if plaintext is not None:
+            if plaintext is not None and name is not None:
                 key, value, rev, user, time_ms = _unpack(plaintext)
                 if (value is None) == (stored_value is None):  # otherwise a forger has moved the ciphertext
                     if key.startswith(ANNOUNCEMENT_PREFIX):
                         self.note_announcement(value)
+                    if forgeries is not None and forgeries.displaced:
+                        forgeries.note_authentic(name, offset)
                     records.append((offset, key, value, rev))
                     collected.add(user, time_ms, origins[at].logged_ms)
                     continue
-            self.preamble_records += name is not None and name.startswith(PREAMBLE_PREFIX)
-            records.append(_replace_unauthentic(record, counters))
             collected.add(b"", 0, origins[at].logged_ms)
-        if len(self.used_keys) > known_keys:
-            self._keyring.require(*self.used_keys.values())
+            if name is not None and is_preamble(name, stored_value):
+                records.append((offset, PREAMBLE_PREFIX, None, None))
+                continue
+            records.append((offset, BARRIER_KEY, b"", None))
+            if name != BARRIER_KEY:
+                forged_offsets.append(offset)
+                if self._note_forged(name or b"", counters) and forgeries is not None:
+                    forgeries.note_forged(name or b"", offset, origins[at].logged_ms)
+        if forged_offsets and forgeries is not None:
+            fields = {"records": len(forged_offsets), "offsets": forged_offsets[:_LOGGED_OFFSETS]}
+            logger.warning("left out records that are not authentic", extra=fields)
+        if forgeries is not None and self._refused_ids and not self._refused_ids.isdisjoint(self._keyring.needed):
+            self._refused_ids.clear()
+            raise LogUnavailable("the log announces a key after its first use; the replica reads the log again")
         return Batch(records, batch.position, batch.timestamp_ms, collected.origins, batch.ends_with_damage)
+
+    def _note_forged(self, name: bytes, counters: LogCounters) -> bool:
+        """Count a forged record, and return whether it may displace an encrypted one."""
+        may_displace = self._name_form.fullmatch(name) is not None
+        counters.forged_records += 1
+        counters.forged_replacements += may_displace
+        self.has_guards = self.has_guards and name not in _GUARD_KEYS
+        return may_displace
 
     def note_announcement(self, value: bytes | None) -> None:
         """Note the value of a record below `ANNOUNCEMENT_PREFIX`. Raises `EncryptionKeyMissing`."""
@@ -163,7 +220,7 @@ class Decrypter:
             key = msgspec.json.decode(value or b"", type=KeyLabel)
         except (msgspec.DecodeError, UnicodeDecodeError):  # like every own record of an unknown form, it has no effect
             return
-        self.announced_ids.add(key.id)
+        self.announced[key.id] = key
         self._keyring.require(key)
 
     def authenticate(self, name: bytes | None, ciphertext: bytes | None) -> bytes | None:
@@ -179,35 +236,42 @@ class Decrypter:
             return None
 
     def _decrypt_with_new_salt(self, name: bytes, ciphertext: bytes) -> bytes | None:
-        """Return the plaintext, and keep its cipher; None if its key is not loaded. Raises `InvalidTag`."""
+        """Return the plaintext, and keep its cipher; None unless its key is loaded and valid. Raises `InvalidTag`."""
+        salt = ciphertext[_SALT_AT:_IV_AT]
         for key in self._keyring.loaded.values():
-            if ciphertext.startswith(_build_key_prefix(key)):
-                cipher_key = derive(self._keyring.get_secret(key), CIPHER_PURPOSE)
-                decrypt: _Gcm = derive_gcm(cipher_key, ciphertext[_SALT_AT:_IV_AT]).decrypt
+            if ciphertext.startswith(_build_key_prefix(key)) and self._is_valid(key, salt):
+                decrypt: _Gcm = derive_gcm(derive(self._keyring.get_secret(key), CIPHER_PURPOSE), salt).decrypt
                 plaintext = decrypt(ciphertext[_IV_AT:_BODY_AT], ciphertext[_BODY_AT:], name)
                 if len(self._ciphers) >= CACHED_SALTS:
                     self._ciphers.clear()
                 self._ciphers[ciphertext[:_IV_AT]], self.used_keys[key.id] = decrypt, key
+                if self.first_key is not None:
+                    self._keyring.needed.setdefault(key.id, key)
                 return plaintext
         return None
 
+    def _is_valid(self, key: KeyLabel, salt: bytes) -> bool:
+        if self.first_key is None:
+            return key in self._keyring.list_unretired()
+        endorsement = _endorse(self._keyring, Naming(self.first_key, self._tag), key)
+        if key.id in self._keyring.needed or salt.startswith(endorsement):
+            return True
+        self._refused_ids.add(key.id)
+        return False
 
-def _replace_unauthentic(record: LogRecord, counters: LogCounters) -> LogRecord:
-    offset, key, value, _ = record
-    if key is not None and is_preamble(key, value):
-        return offset, PREAMBLE_PREFIX, None, None
-    if key != BARRIER_KEY:
-        counters.forged_records += 1
-        counters.forged_replacements += key is not None and key.startswith(ENCRYPTED_PREFIX)
-    return offset, BARRIER_KEY, b"", None
+
+def has_preamble(batch: Batch) -> bool:
+    """Return whether a batch of the log has a record below `PREAMBLE_PREFIX`."""
+    return any(record[1] is not None and record[1].startswith(PREAMBLE_PREFIX) for record in list(batch.records))
 
 
-def infer_naming(keyring: Keyring, name: bytes, ciphertext: bytes | None) -> Naming | None:
-    """Return the naming of a log from one of its records; None if a key is missing, or the record is forged."""
+def infer_naming(keyring: Keyring, name: bytes, ciphertext: bytes | None) -> tuple[Naming, KeyLabel] | None:
+    """Return the naming of a log from one of its records, and the record's key; None unless the record proves them."""
     tag = name.removeprefix(ENCRYPTED_PREFIX)[:TAG_BYTES]
-    plaintext = Decrypter(keyring, tag).authenticate(name, ciphertext)
-    if plaintext is not None:
-        for key in keyring.loaded.values():
-            if Encrypter(keyring, Naming(key, tag), key).hide_name(_unpack(plaintext)[0]) == name:
-                return Naming(key, tag)
+    decrypter = Decrypter(keyring, tag)
+    with contextlib.suppress(msgspec.DecodeError):
+        real_key = _unpack(decrypter.authenticate(name, ciphertext) or b"")[0]
+        for key in keyring.list_unretired():
+            if real_key != name and Encrypter(keyring, Naming(key, tag), key).hide_name(real_key) == name:
+                return Naming(key, tag), next(iter(decrypter.used_keys.values()))
     return None

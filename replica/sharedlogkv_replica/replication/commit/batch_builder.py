@@ -15,7 +15,7 @@ with a record that says so (`core/revisions.py`).
 | The log does not name its owner yet (`core/leadership/ownership.py`). | the owner; writes wait until the map has it |
 | The store leaves the log (`switch.py`). | the owner with the successor |
 | The log has lost records (`core/lost_revisions.py`). | a skip; writes wait until the map has it |
-| The log lacks accounts or leases (`recovery_writer.py`). | their records |
+| The log lacks accounts or leases, or has displaced records (`recovery_writer.py`). | their records |
 | The log's summary of the deletions is getting old (`core/changes/deletions.py`). | a new summary |
 | The last batch had no room for its digest (`digest_writer.py`). | none: a heartbeat carries the digest |
 | Foreign records wait for a revision. | their rewrites, once in `REWRITE_INTERVAL_SECONDS` |
@@ -44,6 +44,7 @@ from sharedlogkv_replica.core.records import BARRIER, Entry, Offset, Revision
 from sharedlogkv_replica.core.writes.batch_planner import BatchPlanner
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.writes.plan_locks import PlanLocks
+from sharedlogkv_replica.log.forgeries import Forgeries
 from sharedlogkv_replica.replication.commit.digest_writer import DigestWriter
 from sharedlogkv_replica.replication.commit.in_doubt import SentBatch
 from sharedlogkv_replica.replication.commit.recovery_writer import RecoveryWriter
@@ -66,6 +67,7 @@ class BatchBuilder:
         window: the completed requests, for the digests.
         leader_lease_holds: see `WriteQueue.take_batch`.
         records_users: False if the records name no user.
+        forgeries: the forged records that the map has passed.
 
     Attributes:
         committed_offset: offset of the last record acknowledged in this term.
@@ -83,7 +85,9 @@ class BatchBuilder:
         *,
         leader_lease_holds: Callable[[], bool],
         records_users: bool,
+        forgeries: Forgeries,
     ) -> None:
+        self._forgeries = forgeries
         self._state = state
         self._queue = queue
         self._leader_lease_holds = leader_lease_holds
@@ -93,7 +97,7 @@ class BatchBuilder:
         self.standbys: tuple[str, ...] = ()
         self.barrier_entry = BARRIER
         self.digest_writer = DigestWriter(state, window)
-        self._recovery_writer = RecoveryWriter(state, queue)
+        self._recovery_writer = RecoveryWriter(state, queue, forgeries)
         self._plan_locks: PlanLocks | None = None
         self._batch_number = 0
         self._producer_id = -1  # of the last claim
@@ -111,7 +115,7 @@ class BatchBuilder:
         self.committed_offset, self._producer_id, self._batch_number = offset, producer_id, 0
         self._plan_locks = None
         self._next_summary_at = clock.monotonic() + FIRST_SUMMARY_SECONDS
-        self._recovery_writer = RecoveryWriter(self._state, self._queue)
+        self._recovery_writer = RecoveryWriter(self._state, self._queue, self._forgeries)
 
     def build(
         self, term: Term | None, *, is_writer: bool, is_due: bool, switch: Ownership | None = None

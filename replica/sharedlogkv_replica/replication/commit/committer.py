@@ -102,7 +102,12 @@ class Committer(abc.ABC):
         )
         self.in_doubt = InDoubtBatches(self.queue)
         self._builder = BatchBuilder(
-            state, self.queue, window, leader_lease_holds=self._lease_holds, records_users=settings.records_users
+            state,
+            self.queue,
+            window,
+            leader_lease_holds=self._lease_holds,
+            records_users=settings.records_users,
+            forgeries=log.forgeries,
         )
         self._in_flight = InFlightBatch(
             state,

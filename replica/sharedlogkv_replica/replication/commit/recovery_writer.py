@@ -1,4 +1,4 @@
-"""Plans the records with which a leader recovers the accounts and the leases after a loss.
+"""Plans the records with which a leader recovers the accounts and the leases after a loss, and displaced records.
 
 | situation | records |
 |---|---|
@@ -7,6 +7,7 @@
 | The copies in the log have not changed for `COPY_SECONDS`. | their deletions |
 | The log has lost its beginning or its middle, and the map is complete. | all accounts and leases, once more |
 | A key's lease has no record, and the map is complete. | `LOST_LEASE` (`core/lease/leases.py`) |
+| Forged records displace names (`log/forgeries.py`), and the map is complete. | the present record of each name |
 
 A map that lacks records never writes that the store is open, because complete replicas would believe it.
 """
@@ -21,11 +22,13 @@ from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.access.accounts import encode_auth_state
 from sharedlogkv_replica.core.access.copy_records import decode_copies
 from sharedlogkv_replica.core.access.recovery import list_records, recover
-from sharedlogkv_replica.core.control_records import DAMAGE_KEY
-from sharedlogkv_replica.core.lease.lease_records import encode_lease, parse_lease_key
+from sharedlogkv_replica.core.control_records import ACCEPTANCE_KEY, BATCH_HEADER_KEY, CLAIM_KEY, DAMAGE_KEY
+from sharedlogkv_replica.core.lease.lease_records import LEASE_KEY_PREFIX, encode_lease, parse_lease_key
 from sharedlogkv_replica.core.lease.leases import LOST_LEASE
-from sharedlogkv_replica.core.records import NO_LEASE, Entry, LeaseId
+from sharedlogkv_replica.core.packed_origins import time_of, user_of
+from sharedlogkv_replica.core.records import NO_LEASE, ORIGIN_LIMIT_BYTES, Entry, LeaseId
 from sharedlogkv_replica.core.storage.sharded_dict import SHARDS
+from sharedlogkv_replica.log.forgeries import Forgeries
 from sharedlogkv_replica.replication.commit.write_queue import WriteQueue
 from sharedlogkv_replica.replication.state.account_keeper import find_offset
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
@@ -40,6 +43,8 @@ UPKEEP_SECONDS: Final = 0.2
 _RECORDS_AT_ONCE: Final = 1000
 _LEASES_AT_ONCE: Final = 5000  # looking at this many takes about a millisecond
 _SKIP_BYTES: Final = 768  # upper bound of the control records of a skip
+_UNREPEATABLE_KEYS: Final = (CLAIM_KEY, ACCEPTANCE_KEY)
+"""At a new offset, these would begin a term or drop all maps. A store goes on without them, so they are deleted."""
 
 
 @final
@@ -49,10 +54,11 @@ class RecoveryWriter:
     A batch may fail. So the work counts as done once the map shows it, except for the leases that are written again.
     """
 
-    def __init__(self, state: AppliedState, queue: WriteQueue) -> None:
+    def __init__(self, state: AppliedState, queue: WriteQueue, forgeries: Forgeries) -> None:
         self._state = state
         self._accounts = state.accounts
         self._queue = queue
+        self._forgeries = forgeries
         self._recovered_at = -1  # `Accounts.changes` when there was nothing to recover
         self._copy_keys: set[bytes] = set()
         self._copies_expire_at = math.inf
@@ -79,7 +85,8 @@ class RecoveryWriter:
         if self._next_upkeep_at == -math.inf and self._queue:
             self._next_upkeep_at = now  # writes and upkeep take turns, however slow the log is
             return []
-        entries = self._delete_copies(now) or self._rewrite_accounts() or self._rewrite_leases() or self._add_leases()
+        entries = self._repeat_displaced() or self._delete_copies(now)
+        entries = entries or self._rewrite_accounts() or self._rewrite_leases() or self._add_leases()
         self._next_upkeep_at = -math.inf if entries else now + UPKEEP_SECONDS
         return entries
 
@@ -91,6 +98,27 @@ class RecoveryWriter:
         copies = [*accounts.kept_copies, *decode_copies(accounts.copy_parts)]
         recovered = recover(logged, copies, skips=skips, now_us=clock.unix_us())
         return list_records(logged, recovered) if recovered.state.enabled or self._is_map_complete() else []
+
+    def _repeat_displaced(self) -> list[Entry]:
+        if not self._forgeries.displaced or not self._state.verdict.is_complete:
+            return []
+        pending = self._state.store.foreign.pending  # these keys and the batch header are written anyway
+        return self._take_fitting(
+            self._build_repeat(each.key or name)
+            for name, each in self._forgeries.displaced.items()
+            if each.key not in (None, BATCH_HEADER_KEY) and each.key not in pending
+        )
+
+    def _build_repeat(self, key: bytes) -> Entry:
+        """Return the record that gives `key` the state that it has in the map."""
+        store = self._state.store
+        if (found := store.get_with_origin(key)) is not None:
+            rev, value, origin = found
+            return Entry(key, value, rev, user_of(origin).encode(), time_of(origin))
+        if key.startswith(LEASE_KEY_PREFIX):
+            return encode_lease(parse_lease_key(key), store.leases.granted.get(parse_lease_key(key)))
+        record = None if key in _UNREPEATABLE_KEYS else store.own_records.newest.get(key)
+        return Entry(key, None if record is None else record[2])
 
     def _delete_copies(self, now: float) -> list[Entry]:
         keys = set(self._accounts.copy_parts)
@@ -148,10 +176,12 @@ class RecoveryWriter:
         fitting: list[Entry] = []
         for entry in entries:
             size_bytes = self._queue.bound_bytes(entry.key, entry.value)
-            if size_bytes > room_bytes:
+            if size_bytes > (room_bytes if entry.rev is None else self._queue.batch_room_bytes):
                 continue
-            used_bytes += size_bytes
-            if used_bytes > room_bytes or len(fitting) >= min(_RECORDS_AT_ONCE, self._queue.batch_records):
+            used_bytes += size_bytes + (ORIGIN_LIMIT_BYTES if entry.rev else 0)
+            if fitting and (
+                used_bytes > room_bytes or len(fitting) >= min(_RECORDS_AT_ONCE, self._queue.batch_records)
+            ):
                 break
             fitting.append(entry)
         return fitting

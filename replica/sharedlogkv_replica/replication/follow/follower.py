@@ -18,6 +18,7 @@ Records become visible in steps, so that reads only see states that the log went
 | event | next |
 |---|---|
 | the log is unreachable or refuses to be read, after the replay | reads are served, and the reader continues |
+| the log announces a key that is not loaded, after the replay | the same, but `/readyz` fails, and a leader resigns |
 | the next records were deleted with the log's beginning, after the replay | the reader continues behind them |
 | the log has its beginning again, and the map has skipped it | the run ends |
 | too many records are held back (`held_batches.py`) | NotReady; a replay continues from the map's position |
@@ -202,6 +203,11 @@ class Follower:
         return self._gate.copy_problem
 
     @property
+    def missing_key(self) -> str:
+        """See `Keyring.missing`."""
+        return "" if self._log.keyring is None else self._log.keyring.missing
+
+    @property
     def log_unavailable_seconds(self) -> float:
         """Seconds since reading the log or asking for its end began to fail; 0 while both work."""
         return clock.monotonic() - min(self._outages.values()) if self._outages else 0.0
@@ -253,6 +259,8 @@ class Follower:
         outage, keyring = self._log.token_outage, self._log.keyring
         problems = {
             reasons.Reason.ENCRYPTION_KEY_MISSING: "" if keyring is None else keyring.problem,
+            reasons.Reason.ENCRYPTION_KEY_PENDING: "" if keyring is None else keyring.delay,
+            reasons.Reason.RECORD_DISPLACED: self._gate.displacement_problem,
             reasons.Reason.WRITES_LOST: self.state.lost.describe(
                 self.state.parts.revisions.revision, now_ms=clock.unix_ms()
             ),

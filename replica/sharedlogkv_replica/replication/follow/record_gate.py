@@ -8,15 +8,16 @@ import math
 from collections.abc import Awaitable, Callable
 from copy import copy
 
-from sharedlogkv_replica.aio import idle
+from sharedlogkv_replica.aio import clock, idle
 from sharedlogkv_replica.core.control_records import BATCH_HEADER_KEY, DELETIONS_KEY, URL_KEY_PREFIX
 from sharedlogkv_replica.core.health.lag import LagMeter
 from sharedlogkv_replica.core.keys import ENCRYPTED_PREFIX, PREAMBLE_PREFIX
 from sharedlogkv_replica.core.lost_revisions import contradicts
-from sharedlogkv_replica.core.reads.completeness import MIN_COMPACTION_LAG_SECONDS, Completeness
+from sharedlogkv_replica.core.reads.completeness import MAX_YOUNG_SECONDS, MIN_COMPACTION_LAG_SECONDS, Completeness
 from sharedlogkv_replica.core.records import BARRIER_KEY, START, Batch, Position
 from sharedlogkv_replica.errors import LogTruncated, TopicEncrypted
 from sharedlogkv_replica.log.base import LogDescription, SharedLog
+from sharedlogkv_replica.replication.follow.displaced_keys import look_up_keys
 from sharedlogkv_replica.replication.follow.held_batches import HeldBatches
 from sharedlogkv_replica.replication.follow.log_monitor import RESCUE_ADVICE
 from sharedlogkv_replica.replication.state.applied_state import AppliedState, read_moment
@@ -49,7 +50,7 @@ class RecordGate:
         self._check_beginning = check_beginning
         self._at_start = copy(log.counters)  # the counters at the start of this run
         self._deleted_at_start = 0  # `deleted_unread_offsets` at the start of this run
-        self._may_lack_replaced = False  # True if the replay has passed a gap and a forged replacement
+        self._old_forgeries = 0  # `forged_records` that are no longer reported
         self._keeps_last_copy = False  # True once this run has decided to keep a map that may lack deletions
         self.required_end = START
         self.has_had_map = False
@@ -60,27 +61,30 @@ class RecordGate:
 
     @property
     def skip_problem(self) -> str:
-        """The records that this run has found damaged or replaced, and the remedy; empty if there are none."""
-        if skipped := self._log.counters.undecodable_records - self._at_start.undecodable_records:
-            return (
-                f"{skipped} damaged records were skipped, so keys may be outdated; repair the broker, restart the pod"
-            )
-        if self._replacements:
-            return (
-                f"{self._replacements} forged records may have the names of real ones, which compaction then removes; "
-                f"restart no replica, and {RESCUE_ADVICE}"
-            )
-        return ""
+        """The number of records that this run has found damaged, and the remedy; empty if there are none."""
+        skipped = self._log.counters.undecodable_records - self._at_start.undecodable_records
+        if not skipped:
+            return ""
+        return f"{skipped} damaged records were skipped, so keys may be outdated; repair the broker, restart the pod"
 
     @property
-    def _replacements(self) -> int:
-        return self._log.counters.forged_replacements - self._at_start.forged_replacements
+    def displacement_problem(self) -> str:
+        """The reason why the map is the last copy of displaced records, and the remedy; empty unless it is."""
+        if not self._log.forgeries.has_last_copy:
+            return ""
+        return (
+            "forged records have the names of real ones, which compaction will remove; unless a leader writes them "
+            f"again within seconds, restart no replica, and {RESCUE_ADVICE}"
+        )
 
     @property
     def forgery_problem(self) -> str:
-        """The number of forged records that this run has left out, and the remedy; empty if there are none."""
-        forged = self._log.counters.forged_records - self._at_start.forged_records
-        if not forged:
+        """The number of forged records that this run has left out, and the remedy; empty if there are none.
+
+        Noise from before the start is only logged, so that a restart ends the warning.
+        """
+        forged = self._log.counters.forged_records - self._old_forgeries
+        if not forged or not self.has_had_map:
             return ""
         return (
             f"{forged} records of the encrypted topic are not authentic, and were left out; another program writes to "
@@ -108,8 +112,22 @@ class RecordGate:
         self._state.recorder.history.deletions.set_log(
             compaction_lag_seconds=description.compaction_lag_seconds, tombstone_seconds=description.tombstone_seconds
         )
-        self._at_start, self._may_lack_replaced = copy(self._log.counters), False
+        self._at_start = copy(self._log.counters)
+        self._log.forgeries.clear()
         self._deleted_at_start = self._log.counters.deleted_unread_offsets
+
+    async def judge_forgeries(self, description: LogDescription) -> None:
+        """Note the displaced records that compaction may have removed before the replay has reached them."""
+        state, displaced = self._state, self._log.forgeries.displaced
+        await look_up_keys(self._log, state)
+        young_seconds = (
+            min(description.compaction_lag_seconds, MAX_YOUNG_SECONDS) if description.has_clock else -math.inf
+        )
+        compactable_ms = max(clock.unix_ms(), state.parts.lag.applied_ms) - young_seconds * 1000
+        for each in displaced.values() if state.completeness.gapless_from > START else ():
+            if not each.key and each.logged_ms <= compactable_ms and each.offset > state.evidence.accepted_at:
+                each.may_be_lost = state.evidence.has_skipped_records = state.evidence.may_lack_displaced = True
+        self._old_forgeries = self._log.counters.forged_records - len(displaced)
 
     def end_run(self) -> None:
         """Forget what this run has read, because the map is dropped."""
@@ -127,15 +145,14 @@ class RecordGate:
             _require_plain(batch)
         now = read_moment()
         counters = self._log.counters
-        is_damaged = counters.undecodable_records > self._at_start.undecodable_records or self._may_lack_replaced
+        evidence = self._state.evidence
+        if evidence.may_lack_displaced and not self._log.forgeries.may_lack_records:
+            evidence.may_lack_displaced, self._state.checks.is_due = False, True
+        is_damaged = counters.undecodable_records > self._at_start.undecodable_records or evidence.may_lack_displaced
         if batch.position <= self._state.position and not self._state.has_skipped_records:
             self._deleted_at_start = counters.deleted_unread_offsets  # the leader's map has these records already
-        self._state.evidence.has_skipped_records = (
-            is_damaged or counters.deleted_unread_offsets > self._deleted_at_start
-        )
+        evidence.has_skipped_records = is_damaged or counters.deleted_unread_offsets > self._deleted_at_start
         self._state.completeness.add(batch, now, is_damaged=self._state.has_skipped_records)
-        if not self.has_had_map and self._replacements and self._state.completeness.gapless_from > START:
-            self._may_lack_replaced = self._state.evidence.has_skipped_records = True
         if batch.records:
             self.record_read_at = now.monotonic
             if not all(_is_periodic(key, value) for _, key, value, _ in batch.records):

@@ -129,6 +129,8 @@ class Replayer:
             while self._state.store.end_load_slice():
                 self._memory.check_replay()
                 await asyncio.sleep(0)
+        if not self._gate.has_had_map:
+            await self._gate.judge_forgeries(description)
         now = clock.monotonic()
         replay.seconds = now - replay.started
         self.time_check.check(began.seconds_until(read_moment()), tombstone_seconds=description.tombstone_seconds)

@@ -8,6 +8,7 @@ from typing import Final
 
 from sharedlogkv_replica.aio import clock, idle, long_work
 from sharedlogkv_replica.core.control_records import ACCEPTANCE_KEY
+from sharedlogkv_replica.core.reads.completeness import MAX_YOUNG_SECONDS
 from sharedlogkv_replica.core.records import START, Batch, Position
 from sharedlogkv_replica.core.repair.audit import SHORT_TAIL_SECONDS, MapMarks
 from sharedlogkv_replica.core.repair.common_prefix import CommonPrefix
@@ -20,8 +21,6 @@ from sharedlogkv_replica.replication.resources.load import BACKGROUND
 
 SILENCE_SECONDS: Final = 30.0
 """A scan that gets no record for this time is given up. The log may have lost the end that it waits for."""
-MAX_YOUNG_SECONDS: Final = 600.0
-"""Older records count as compacted even under a longer compaction lag, because it may have been raised since."""
 MIN_ROOM_BYTES: Final = 8 << 20
 SLICE_RECORDS: Final = 500
 

@@ -37,6 +37,8 @@ def _describe_damage(state: AppliedState) -> str:
     if state.evidence.finding is Finding.ROLLED_BACK:
         changes = max(1, state.lost.audited.changes)
         return f"the log has lost its end (lost changes: at least {changes}); a disk may be old"
+    if state.evidence.may_lack_displaced:
+        return "forged records have had time to displace real ones, and no digest proves that they have not"
     return "a replica has found that the log lacks records, so a broker has probably lost a segment or a disk"
 
 

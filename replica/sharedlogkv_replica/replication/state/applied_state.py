@@ -15,6 +15,7 @@ applied needs a higher `LAYOUT_VERSION` (`core/snapshot/layout.py`), which makes
 
 import logging
 from collections.abc import Callable, Sequence
+from itertools import compress
 from typing import Final, Protocol
 
 from sharedlogkv_replica.aio import clock
@@ -44,6 +45,7 @@ from sharedlogkv_replica.core.control_records import (
 )
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget, MemoryPlan
 from sharedlogkv_replica.core.health.readiness import Readiness, Reason
+from sharedlogkv_replica.core.keys import is_user_key
 from sharedlogkv_replica.core.leadership.ownership import OwnershipTracker
 from sharedlogkv_replica.core.lease.checkpoint_epoch import CheckpointEpoch
 from sharedlogkv_replica.core.lost_revisions import LostRevisions, ReadMark
@@ -62,6 +64,7 @@ from sharedlogkv_replica.core.records import (
 from sharedlogkv_replica.core.repair.common_prefix import CommonPrefix
 from sharedlogkv_replica.core.repair.evidence import Detachment, Evidence
 from sharedlogkv_replica.core.repair.rules import Fact, Verdict
+from sharedlogkv_replica.core.revisions import list_offsets
 from sharedlogkv_replica.core.storage.foreign_records import find_foreign
 from sharedlogkv_replica.core.storage.store import Event, Store
 from sharedlogkv_replica.core.writes.stop_errors import StoreLeft
@@ -564,13 +567,16 @@ class AppliedState:
     def _apply_to_store(self, batch: Batch) -> tuple[list[tuple[Offset, ControlRecord]], list[Event]]:
         """Apply the batch to the store and its revision. Return its control records and its events."""
         store, revisions = self.store, self.parts.revisions
-        records_without_rev = store.records_without_rev
+        records_without_rev, repeated = store.records_without_rev, revisions.repeated
         events: list[Event] = []
         for snapshot in self.open_snapshots:
             snapshot.preserve(batch.records)
         own_records = store.apply(batch.records, events, batch.origins)
         control_records = revisions.apply(own_records, batch.position, self.completeness.last_headers)
         self.parts.superseded_records.apply(own_records, control_records)
+        changes = batch.records
+        if events and revisions.repeated.stop > changes[0][0]:
+            changes, events = _drop_repeats(changes, events, control_records, repeated)
         for record in own_records:
             key = record[1]
             if key is not None and key.startswith(ACCOUNTS_PREFIX):
@@ -586,9 +592,22 @@ class AppliedState:
             if count:
                 self.recorder.history.deletions.note_foreign_record()
             if leader_offset is not None:
-                is_foreign = find_foreign(batch.records, leader_offset=leader_offset)
+                is_foreign = find_foreign(changes, leader_offset=leader_offset)
                 events = self.recorder.history.convert_foreign(events, is_foreign)
         return control_records, events
+
+
+def _drop_repeats(
+    records: Sequence[LogRecord], events: list[Event], control: Sequence[tuple[Offset, ControlRecord]], earlier: range
+) -> tuple[list[LogRecord], list[Event]]:
+    """Return the records that change a key, and their events. `earlier` is `RevisionTracker.repeated` before them."""
+    repeats = [
+        earlier,
+        *(list_offsets(at, each) for at, each in control if isinstance(each, BatchHeader) and each.repeats),
+    ]
+    user_records = [record for record in records if record[1] is not None and is_user_key(record[1])]
+    is_change = [not any(record[0] in offsets for offsets in repeats) for record in user_records]
+    return list(compress(user_records, is_change)), list(compress(events, is_change))
 
 
 def _keep_leadership(record: ControlRecord) -> ControlRecord:

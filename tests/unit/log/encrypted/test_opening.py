@@ -9,10 +9,11 @@ from sharedlogkv.inputs.topic_keys import derive_key_id, parse_key
 from sharedlogkv_replica.config import parse_config
 from sharedlogkv_replica.core.records import BARRIER, Entry
 from sharedlogkv_replica.errors import ConfigError, EncryptionKeyMissing, LogRefused, LogUnavailable, TopicNotEncrypted
-from sharedlogkv_replica.log.encrypted.log import EncryptedLog
+from sharedlogkv_replica.log.encrypted.log import NOISE_LIMIT_RECORDS, EncryptedLog
 from sharedlogkv_replica.log.encrypted.preamble import GUARDS, Naming, build_preamble
+from sharedlogkv_replica.log.encrypted.record_cipher import build_announcement
 from sharedlogkv_replica.log.keyring import KeyLabel, Keyring
-from tests.support.log.encrypted import PREAMBLE_RECORDS, build_key, write_keys
+from tests.support.log.encrypted import PREAMBLE_RECORDS, build_key, forge_record, write_keys
 from tests.support.log.memory import FaultyLog, MemoryBroker
 from tests.support.log.site import append, read_to
 
@@ -212,3 +213,72 @@ async def test_a_first_record_with_a_malformed_tag_is_a_forgery(broker, open_wit
     log = await open_with("a")
     await append(log, Entry(b"key", b"1"))
     assert (await read_values(log), log.counters.forged_records) == ([b"1"], 1)
+
+
+def label_of(name):
+    return KeyLabel(name, derive_key_id(build_key(name)))
+
+
+@pytest.mark.asyncio
+@pytest.mark.parametrize(
+    "noise",
+    [
+        Entry(b"test", b"hello"),
+        Entry(b"\0Slkv/e/" + b"A" * 30, b"garbage"),
+        Entry(b"\0Slkv/encryption/0", b'{"format":2}'),
+        build_preamble(Naming(label_of("retired"), b"OtherTag"))[0],
+    ],
+    ids=["plain", "garbage", "later format", "preamble of a retired key"],
+)
+@pytest.mark.parametrize("loss", ["beginning", "compaction"])
+async def test_noise_in_front_of_the_first_remaining_record_stops_no_start(broker, open_with, noise, loss):
+    log = await open_with("a")
+    first = broker.append([noise])
+    await append(log, Entry(b"key", b"1"))
+    if loss == "beginning":
+        broker.delete_before(first)
+    else:
+        broker.lose_between(0, first)
+    assert await read_values(await open_with("a")) == [b"1"]
+
+
+@pytest.mark.asyncio
+@pytest.mark.parametrize("records", [2, 2 * NOISE_LIMIT_RECORDS])
+async def test_a_compacted_plain_log_is_refused(broker, open_with, records):
+    broker.append([Entry(b"%d" % number, b"") for number in range(records)])
+    broker.lose_between(0, 1)
+    with pytest.raises(TopicNotEncrypted):
+        await open_with("a")
+
+
+@pytest.mark.asyncio
+async def test_a_key_of_release_0_4_is_valid_if_its_only_announcement_follows_its_records(broker, open_with):
+    """That release writes no endorsement, and repeats an announcement that the log has lost."""
+    log = await open_with("b", "a")
+    broker.append([forge_record("b", log.hide_name(b"key"), Entry(b"key", b"1"))])
+    assert await read_values(log) == []
+    await append(log, build_announcement(label_of("b")))
+    with pytest.raises(LogUnavailable, match="after its first use"):
+        await read_values(log)
+    await log.open()
+    assert await read_values(log) == [b"1"]
+
+
+@pytest.mark.asyncio
+async def test_a_record_of_a_copy_counts_in_the_original(broker, open_with, tmp_path):
+    original, copied = await open_with("a"), MemoryBroker()
+    copied.append([Entry(*record[1:]) for record in broker.fetch(0).records])
+    copy = EncryptedLog(FaultyLog(copied), Keyring(tmp_path / "a", "a"))
+    await copy.open()
+    await append(copy, Entry(b"key", b"from the copy"))
+    broker.append([Entry(*copied.fetch(0).records[-1][1:])])
+    assert await read_values(original) == [b"from the copy"]
+
+
+@pytest.mark.asyncio
+async def test_a_key_is_not_announced_in_a_batch_without_room(broker, open_with):
+    broker.batch_limit_bytes = 2000
+    await open_with("a")
+    log = await open_with("a", "b")
+    await append(log, Entry(b"key", bytes(1780)))
+    assert await read_values(await open_with("a")) == [bytes(1780)]

@@ -21,7 +21,7 @@ from sharedlogkv_replica.log.encrypted.preamble import Naming
 from sharedlogkv_replica.log.encrypted.record_cipher import CACHED_SALTS, GROWTH_BYTES, Decrypter, Encrypter
 from sharedlogkv_replica.log.encrypted.xaes import derive_gcm
 from sharedlogkv_replica.log.keyring import Keyring
-from tests.support.log.encrypted import build_key, write_keys
+from tests.support.log.encrypted import build_key, forge_record, write_keys
 
 TAG = b"TopicTag"
 PUT, DELETION = Entry(b"colour", b"blue", b"3 2 2", b"ada", 1234), Entry(b"colour", None, b"4 2 2", b"ada")
@@ -118,9 +118,9 @@ def test_a_changed_moved_or_foreign_record_is_counted_and_keeps_its_offset_as_a_
         Entry(put.key, None),
         Entry(put.key, None, text),
         Entry(put.key, deletion.rev),
-        *build_encrypter(keyring, b"OtherTag").encrypt([PUT]),
     ]
-    plain = [
+    noise = [
+        *build_encrypter(keyring, b"OtherTag").encrypt([PUT]),
         PUT,
         DELETION,
         Entry(b"\0S", None),
@@ -128,9 +128,9 @@ def test_a_changed_moved_or_foreign_record_is_counted_and_keeps_its_offset_as_a_
         Entry(b"\0Slkv/encryption/", b""),
     ]
     counters = LogCounters()
-    found = Decrypter(keyring, TAG).decrypt(to_batch(spoiling + plain), counters)
-    assert found == to_batch([Entry(BARRIER_KEY, b"")] * len(spoiling + plain))
-    assert (counters.forged_records, counters.forged_replacements) == (len(spoiling + plain), len(spoiling))
+    found = Decrypter(keyring, TAG).decrypt(to_batch(spoiling + noise), counters)
+    assert found == to_batch([Entry(BARRIER_KEY, b"")] * len(spoiling + noise))
+    assert (counters.forged_records, counters.forged_replacements) == (len(spoiling + noise), len(spoiling))
 
 
 def test_plain_headers_on_an_authentic_record_have_no_effect(keyring):
@@ -147,3 +147,19 @@ def test_no_iv_repeats_and_salts_are_renewed_without_filling_the_readers_memory(
     assert len({entry.value[5:17] for entry in stored}) == len(stored) // 4
     assert decrypter.decrypt(to_batch(stored), LogCounters()) == to_batch([PUT] * len(stored))
     assert len(decrypter._ciphers) <= CACHED_SALTS
+
+
+def test_a_later_key_counts_only_with_the_endorsement_of_this_topics_first_key(tmp_path):
+    keyring = Keyring(write_keys(tmp_path, "first", "later", "other"), "first")
+    keyring.load()
+    first, later, other = keyring.loaded.values()
+    (endorsed,) = Encrypter(keyring, Naming(first, TAG), later).encrypt([PUT])
+    forged = [
+        forge_record("later", endorsed.key, PUT),
+        forge_record("other", endorsed.key, PUT, salt=endorsed.value[5:17]),
+        *Encrypter(keyring, Naming(other, TAG), later).encrypt([PUT]),
+        *Encrypter(keyring, Naming(other, TAG), other).encrypt([PUT]),
+    ]
+    found = Decrypter(keyring, TAG, first).decrypt(to_batch([*forged, endorsed]), LogCounters())
+    assert found == to_batch([*[Entry(BARRIER_KEY, b"")] * len(forged), PUT])
+    assert list(keyring.needed.values()) == [later]

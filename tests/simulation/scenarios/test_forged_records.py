@@ -1,0 +1,266 @@
+"""Another program writes to an encrypted topic. Its records are noise, or displace real ones."""
+
+import asyncio
+import json
+
+from sharedlogkv_replica.core.keys import ENCRYPTED_PREFIX
+from sharedlogkv_replica.core.records import Entry
+from sharedlogkv_replica.log import forgeries
+from sharedlogkv_replica.log.encrypted.preamble import GUARDS
+from tests.chaos.replicas import ETCD_PORT
+from tests.integration.http.watch_stream import changes_of, open_watch
+from tests.simulation.scenarios.scenario import find_roles, scenario
+from tests.simulation.scenarios.test_access_after_loss import close_store
+from tests.simulation.scenarios.test_encryption import encrypted, give_keys, list_needed, start_with_lock
+from tests.simulation.scenarios.test_last_copy import get, post, put
+from tests.support.log.encrypted import forge_record
+from tests.support.replica.accounts import basic
+
+COMPLETE = {"lastCopy": False, "complete": True, "detached": False}
+LEFT_OUT = "left out records that are not authentic"
+
+
+def name_of(replica, key=b"lock"):
+    return replica.app.replica.log.hide_name(key)
+
+
+def delete_all_names(store):
+    """Append a plain tombstone for each record of the topic, also for its preamble."""
+    store.broker.append([Entry(name, None) for name in sorted({name for _, name, _, _ in store.broker.records})])
+
+
+async def compact(store):
+    """Let the cleaner pass all present records."""
+    await asyncio.sleep(store.broker.compaction_lag_seconds + 1)
+    store.broker.compact()
+
+
+async def join(store, *keys, start_from="log"):
+    give_keys(new := store.add_replica(), *keys or ["first"])
+    new.options["start-from"] = start_from
+    new.start()
+    await asyncio.sleep(10)
+    return new
+
+
+async def read_lines(replica, target):
+    reply = await replica.ask("GET", target)
+    assert reply.status == 200, reply
+    return [json.loads(line) for line in reply.body.splitlines()]
+
+
+def quick(script=None, **options):
+    """Return a scenario whose log is compacted after half a minute."""
+
+    def decorate(script):
+        async def run(store):
+            store.broker.compaction_lag_seconds = 30
+            await script(store)
+
+        return scenario(replicas=0, seeds=[1], **options)(run)
+
+    return decorate if script is None else decorate(script)
+
+
+@encrypted
+async def test_noise_is_reported_with_its_offsets_changes_nothing_and_a_restart_ends_the_warning(store):
+    replicas = await start_with_lock(store)
+    noise = [Entry(b"lock", b"eve", b"3 2 2"), Entry(b"\0Slkv/auth/user/eve", b"{}"), Entry(b"\0S", b"{}")]
+    first = store.broker.append([*noise, Entry(ENCRYPTED_PREFIX + b"short", b"x")])
+    await asyncio.sleep(3)
+    for each in replicas:
+        assert (await get(each), await each.warnings()) == ("ada", ["ForgedRecords"])
+        assert await each.metric("slkv_replica_log_forged_records_total") == 4
+        assert [offset for line in each.logged(LEFT_OUT) for offset in line["offsets"]] == [*range(first, first + 4)]
+    new = await join(store)
+    assert (await get(new), await new.warnings(), (await new.status())["map"]) == ("ada", [], COMPLETE)
+    assert new.logged(LEFT_OUT)
+
+
+@quick
+async def test_a_retired_key_forges_nothing_although_the_folder_still_has_it(store):
+    for _ in range(2):
+        give_keys(store.add_replica(), "retired", "first")
+    await store.start()
+    leader, _ = await find_roles(store)
+    await put(leader, "lock", "ada")
+    label = json.dumps([*next(key for key in leader.app.replica.log.keyring.loaded.values() if key.name == "retired")])
+    announcement = Entry(b"\0Slkv/key/0", label.encode())
+    store.broker.append(
+        [
+            forge_record("retired", name_of(leader, announcement.key), announcement),
+            forge_record("retired", name_of(leader), Entry(b"lock", b"eve", b"3 2 2")),
+        ]
+    )
+    for start_from in ("log", "peer"):
+        await join(store, "retired", "first", start_from=start_from)
+    await compact(store)
+    await join(store, "first")
+    for each in store.replicas:
+        assert (await get(each), await list_needed(each), (await each.status())["map"]) == ("ada", ["first"], COMPLETE)
+
+
+@quick
+async def test_the_leader_repeats_a_displaced_key_with_its_version_lease_and_time_and_nobody_sees_a_change(store):
+    leader, follower = await start_with_lock(store)
+    lease = await (await leader.connect()).grant(600)
+    for value in ("1", "2" * 5000):
+        await put(leader, f"session?lease={lease}", value)
+    assert (await put(leader, "gone"), (await leader.ask("DELETE", "/v1/kv/gone")).status) == (204, 204)
+    targets = ("/v1/changes?prefix=", "/v1/past?at=4&prefix=", "/v1/kv", "/v1/kv?revision=3")
+    before = [await read_lines(leader, target) for target in targets]
+    watch = await open_watch(await follower.connect(), "prefix=&consistency=linearizable")
+    revision = watch.revision
+
+    delete_all_names(store)
+    await asyncio.sleep(5)
+    for each in (leader, follower, await join(store), await join(store, start_from="peer")):
+        assert [await read_lines(each, target) for target in targets] == before
+    await put(leader, "next")
+    assert changes_of(await watch.transactions(until=revision + 1)) == [(revision + 1, "next", "1")]
+
+    items = await leader.items()
+    await compact(store)
+    for each in store.replicas:
+        each.kill()
+    cold = await join(store)
+    assert (await cold.items(), await cold.warnings(), (await cold.status())["map"]) == (items, [], COMPLETE)
+    assert set(GUARDS) <= {Entry(name, value) for _, name, value, _ in store.broker.records}
+    assert (await cold.ask("DELETE", f"/v1/leases/{lease}")).status == 204
+    assert await get(cold, "session", "linearizable") == 404
+
+
+@quick(etcd_port=ETCD_PORT, etcd_user_management="true")
+async def test_displaced_users_and_keys_of_the_topic_are_repeated_too(store):
+    await start_with_lock(store, 1)
+    (replica,) = store.replicas
+    give_keys(replica, "second")
+    await replica.stop()
+    await store.start()
+    await close_store(store)
+    delete_all_names(store)
+    await compact(store)
+    replica.kill()
+    cold = await join(store, "second", "first")
+    assert (await get(cold), (await cold.ask("GET", "/v1/kv/lock", authorization=basic("root"))).body) == (401, b"ada")
+    lacking = await join(store, "first")
+    assert lacking.app.replica.readiness.reason.value == "EncryptionKeyMissing"
+
+
+@quick
+async def test_a_write_that_follows_the_forgery_is_not_overwritten_by_the_repeat(store):
+    (leader,) = await start_with_lock(store, 1)
+    for number in range(40):
+        key = f"key{number % 3}"
+        store.broker.append([Entry(name_of(leader, key.encode()), b"garbage")])
+        await asyncio.sleep(number % 5 * 0.2)
+        assert await put(leader, key, f"{number}") == 204
+    items = await leader.items()
+    await compact(store)
+    assert await (await join(store)).items() == items
+    assert [items[f"key{number}"][1] for number in range(3)] == ["39", "37", "38"]
+
+
+@quick
+async def test_the_largest_value_is_repeated(store):
+    store.broker.batch_limit_bytes = 40_000
+    (leader,) = await start_with_lock(store, 1)
+    key, value = "k" * 4096, "v" * leader.app.replica.value_limit_bytes
+    assert await put(leader, key, value) == 204
+    delete_all_names(store)
+    await compact(store)
+    assert await get(await join(store), key) == value
+
+
+@quick
+async def test_a_repeat_that_the_log_has_lost_is_written_again(store):
+    (leader,) = await start_with_lock(store, 1)
+    end = store.broker.append([Entry(name_of(leader), None)]) + 1
+    await asyncio.sleep(3)
+    store.broker.lose_from(end)
+    await asyncio.sleep(15)
+    await compact(store)
+    assert await get(await join(store)) == "ada"
+
+
+@quick(write_mode="Leaderless")
+async def test_without_a_leader_the_replicas_keep_the_last_copy_until_a_client_writes_the_key(store):
+    old = await join(store)
+    await put(old, "lock", "ada")
+    unused_name = name_of(old, b"unused")
+    store.broker.append([Entry(unused_name, b"garbage")])
+    await asyncio.sleep(3)
+    assert (await old.warnings(), (await old.status())["map"]) == (["ForgedRecords"], COMPLETE)
+
+    store.broker.append([Entry(name_of(old), None)])
+    for each in (old, await join(store)):
+        assert (await get(each), (await each.status())["map"]["lastCopy"]) == ("ada", True)
+        assert await each.warnings() == ["RecordDisplaced", "ForgedRecords"]
+    await compact(store)
+    late = await join(store)
+    assert (await get(late), (await late.status())["map"]["complete"]) == (404, False)
+    assert await late.warnings() == ["LogDamaged", "ForgedRecords"]
+
+    await put(old, "lock", "bob")
+    await asyncio.sleep(3)
+    assert (await old.warnings(), (await old.status())["map"]) == (["ForgedRecords"], COMPLETE)
+    assert await get(late) == "bob"
+
+
+@quick(has_admin=True)
+async def test_a_key_that_is_displaced_while_no_replica_runs_is_a_loss_that_a_person_accepts(store):
+    (old,) = await start_with_lock(store, 1)
+    name = name_of(old)
+    await put(old, "other")
+    await asyncio.sleep(2)
+    await old.stop()
+    store.broker.append([Entry(name, None)])
+    await compact(store)
+    cold = await join(store)
+    await asyncio.sleep(20)
+    assert (await cold.warnings())[0] == "LogDamaged"
+    assert not (await cold.status())["map"]["complete"]
+
+    await post(cold, "/loss/accept")
+    await asyncio.sleep(20)
+    for each in (cold, await join(store)):
+        assert (await get(each), await get(each, "other"), (await each.status())["map"]) == (404, "1", COMPLETE)
+
+
+@quick
+async def test_old_noise_with_the_form_of_a_name_is_removed_if_the_last_digest_confirms_the_map(store):
+    (old,) = await start_with_lock(store, 1)
+    name = name_of(old, b"unused")
+    old.kill()
+    store.broker.append([Entry(name, b"garbage")])
+    await compact(store)
+    cold = await join(store)
+    assert (await get(cold), await put(cold, "key"), (await cold.status())["map"]) == ("ada", 204, COMPLETE)
+    await compact(store)
+    assert b"garbage" not in [value for _, _, value, _ in store.broker.records]
+
+
+@quick(has_admin=True)
+async def test_without_such_a_digest_old_noise_stops_no_start_and_a_person_ends_the_doubt(store):
+    (old,) = await start_with_lock(store, 1)
+    name = name_of(old, b"unused")
+    await old.stop()  # compaction then removes its claim, which the last digest covers
+    store.broker.append([Entry(name, b"garbage")])
+    await compact(store)
+    cold = await join(store)
+    assert (await get(cold), await put(cold, "key"), (await cold.warnings())[0]) == ("ada", 204, "LogDamaged")
+    await post(cold, "/loss/accept")
+    await asyncio.sleep(20)
+    assert (await get(cold), await get(cold, "key"), (await cold.status())["map"]) == ("ada", "1", COMPLETE)
+
+
+@quick
+async def test_more_names_than_a_replica_remembers_make_it_the_last_copy(store):
+    (leader,) = await start_with_lock(store, 1)
+    limit, forgeries.NAMES_LIMIT = forgeries.NAMES_LIMIT, 2
+    try:
+        delete_all_names(store)
+        await asyncio.sleep(5)
+    finally:
+        forgeries.NAMES_LIMIT = limit
+    assert ((await leader.status())["map"]["lastCopy"], (await leader.warnings())[0]) == (True, "RecordDisplaced")
