@@ -156,8 +156,8 @@ class Config:
     encryption_keys_dir: Path | None = declare(
         "",
         _file,
-        "folder with a file for each key of an encrypted log: 32 random bytes in base64. An empty log becomes "
-        "encrypted, and a plain one is refused (default: the log is plain)",
+        "folder with a file for each key of an encrypted log: 32 random bytes in base64 or hex. An empty log "
+        "becomes encrypted, and a plain one is refused (default: the log is plain)",
     )
     encryption_key: str | None = declare("", _key_name, "name of the file whose key encrypts new records")
     owner: str = declare(

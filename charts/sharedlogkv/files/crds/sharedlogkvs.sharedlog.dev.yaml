@@ -1931,7 +1931,7 @@ spec:
                     secretName:
                       type: string
                       description: >-
-                        Secret with the keys. Each entry is 32 random bytes in base64. It must keep all of
+                        Secret with the keys. Each entry is 32 random bytes in base64 or hex. It must keep all of
                         status.encryption.neededKeys. The operator never creates, owns or deletes it.
                       maxLength: 253
                       pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
