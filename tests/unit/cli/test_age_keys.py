@@ -11,12 +11,21 @@ from sharedlogkv.cli.options.age import AgeArguments
 PRIVATE, OTHER = generate_identity(), generate_identity()
 PUBLIC = derive_recipient(PRIVATE)
 KEY_FILE = f"# created: 2027-01-01T00:00:00Z\n# public key: {PUBLIC}\n{PRIVATE}\n"
+OTHER_KINDS = {
+    "post-quantum": f"# public key: age1pq1{'q' * 1900}\nAGE-SECRET-KEY-PQ-1{'Q' * 52}AE0WQE\n",
+    "plugin": f"#    Recipient: age1yubikey1{'q' * 58}\nAGE-PLUGIN-YUBIKEY-1{'Q' * 30}\n",
+    "ssh": "-----BEGIN OPENSSH PRIVATE KEY-----\nb3BlbnNzaC1rZXkt\ndjEAAAAA==\n-----END OPENSSH PRIVATE KEY-----\n",
+    "public ssh": "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5 ann@example\n",
+}
 MISTAKES = {
+    **{kind: ("identity_files", text.encode(), "has no X25519 key") for kind, text in OTHER_KINDS.items()},
+    "cut identity after ssh": ("identity_files", (OTHER_KINDS["ssh"] + KEY_FILE[:-2]).encode(), "line 7 of"),
+    "post-quantum recipient": ("recipients_files", f"{PUBLIC}\nage1pq1qqqq".encode(), "another kind"),
     "private key as recipient": ("recipients", PRIVATE, "has a private key"),
     "unset variable": ("recipients", "", "has no public key"),
     "cut recipient": ("recipients", PUBLIC[:-1], "no valid public key"),
     "path as recipient": ("recipients", "key.pub", "use --recipients-file"),
-    "ssh": ("recipients", "ssh-ed25519 AAAA", "another kind"),
+    "ssh recipient": ("recipients", "ssh-ed25519 AAAA", "another kind"),
     "identity file as recipients": ("recipients_files", KEY_FILE.encode(), "age-keygen -y"),
     "only comments": ("recipients_files", b"# nobody\n", "has no public key"),
     "one bad line": ("recipients_files", f"{PUBLIC}\n{PUBLIC}q\n".encode(), "line 2 of"),
@@ -50,6 +59,15 @@ def test_a_mistake_is_explained_without_quoting_a_private_key(tmp_path, mistake)
         read_age_keys(AgeArguments(**{option: [given]}), location="-")
     assert raised.value.status is ExitStatus.USAGE
     assert PRIVATE[20:40] not in str(raised.value)
+
+
+@pytest.mark.parametrize("line_end", ["\n", "\r\n"])
+@pytest.mark.parametrize("other", OTHER_KINDS.values(), ids=OTHER_KINDS)
+def test_identities_of_other_kinds_are_skipped(tmp_path, other, line_end):
+    (tmp_path / "keys").write_text(f"{other}{KEY_FILE}{other}{OTHER}\n{other}", newline=line_end)
+    (tmp_path / "other").write_text(other, newline=line_end)
+    for path in tmp_path / "keys", tmp_path:
+        assert read_age_keys(AgeArguments(identity_files=[str(path)])).identities == (PRIVATE, OTHER)
 
 
 def test_a_mounted_secret_gives_the_private_keys_of_all_entries(tmp_path):

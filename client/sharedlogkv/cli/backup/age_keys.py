@@ -23,6 +23,9 @@ AGE_FILE_START: Final = re.compile(rb"\s*(age-encryption\.org/|-----BEGIN AGE)")
 _SECRET_LIMIT_BYTES: Final = 1 << 20
 _PRIVATE_KEY: Final = re.compile("AGE-SECRET-KEY-(PQ-)?1[0-9A-Z]{20}|PRIVATE KEY-----", re.IGNORECASE)
 _OTHER_KIND: Final = re.compile(r"ssh-|-----BEGIN|age1[a-z]{2,12}1|AGE-PLUGIN-|AGE-SECRET-KEY-PQ-")
+_OTHER_IDENTITY: Final = re.compile(
+    r"(?:AGE-PLUGIN-|AGE-SECRET-KEY-PQ-)\S*|\b(?:ssh|ecdsa)-\S+ AAAA[^\r\n]*|-----BEGIN (?s:.*?)-----END [^-]*-----"
+)
 _REMARK: Final = re.compile("#.*|public key:", re.IGNORECASE)  # `age-keygen` prints the latter
 _WORD: Final = re.compile(r"""[^\s,"'\ufeff]+""")
 _BECH32_DIGITS: Final = str.maketrans("qpzry9x8gf2tvdw0s3jn54khce6mua7l", "0123456789abcdefghijklmnopqrstuv")
@@ -88,6 +91,8 @@ def parse_recipients(texts: Iterable[str], *, source: str) -> tuple[str, ...]:
             raise _refuse(f"{source} has no public key; `age-keygen` creates one")
         pyrage = import_pyrage()
         for place, word in words:
+            if _OTHER_KIND.match(word):
+                raise _refuse(f"{place} has another kind of key than X25519; create one with `age-keygen`")
             try:
                 recipients.append(str(pyrage.x25519.Recipient.from_str(word)))
             except pyrage.RecipientError:
@@ -106,11 +111,17 @@ def _has_small_order(recipient: str) -> bool:
 
 
 def parse_identities(content: bytes, *, source: str) -> tuple[str, ...]:
-    """Return the private keys in a file of `age-keygen`. Raises `CommandFailed` if it has none, or a damaged one."""
+    """Return the X25519 keys in a file of identities. Post-quantum keys, and those of plugins and of SSH, are skipped.
+
+    Raises:
+        CommandFailed: the file has no such key, or a damaged one.
+    """
     if AGE_FILE_START.match(content):
         raise _refuse(f"{source} is itself encrypted; give it as --identity <(age --decrypt FILE)")
     pyrage, identities = import_pyrage(), []
-    for place, word in _split_keys(_decode(content, source), source):
+    # The line breaks stay, so that a message names the right line.
+    text, skipped = _OTHER_IDENTITY.subn(lambda key: re.sub(r"[^\r\n]", "", key[0]), _decode(content, source))
+    for place, word in _split_keys(text, source):
         if word.lower().startswith("age1"):
             continue
         try:
@@ -118,6 +129,8 @@ def parse_identities(content: bytes, *, source: str) -> tuple[str, ...]:
         except pyrage.IdentityError:
             problem = f"{place} is no valid private key (AGE-SECRET-KEY-1 and 58 characters)"
             raise _refuse(f"{problem}; use the file that `age-keygen` wrote") from None
+    if skipped and not identities:
+        raise _refuse(f"{source} has no X25519 key of `age-keygen`; keys of SSH, of plugins and of -pq do not work")
     if not identities:
         raise _refuse(f"{source} has no private key; use the file that `age-keygen` wrote, not the public key")
     return tuple(identities)
@@ -141,7 +154,7 @@ def _read_identities(path: str) -> tuple[str, ...]:
     paths = sorted(str(parse_path(path).absolute() / file.name) for file in files)
     key_files = [each for each in paths if b"AGE-SECRET-KEY-1" in to_utf8(_read_key_file(each, "--identity")).upper()]
     if not key_files:
-        raise _refuse(f"the folder {path} of --identity has no private key; add the file that `age-keygen` wrote")
+        raise _refuse(f"the folder {path} of --identity has no private key of X25519; add a file from `age-keygen`")
     return tuple(identity for each in key_files for identity in _read_identities(each))
 
 
@@ -159,8 +172,6 @@ def _split_keys(text: str, source: str) -> Iterator[tuple[str, str]]:
     for number, line in enumerate(lines, start=1):
         place = f"line {number} of {source}" if len(lines) > 1 else source
         for word in _WORD.findall(_REMARK.sub("", line)):
-            if _OTHER_KIND.match(word):
-                raise _refuse(f"{place} has another kind of key than X25519; create one with `age-keygen`")
             yield place, word
 
 
