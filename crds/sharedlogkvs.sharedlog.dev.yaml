@@ -2306,6 +2306,9 @@ spec:
                         backupJob:
                           type: string
                           description: Name of the backup Job for this loss, which may be gone.
+                decrypted:
+                  type: boolean
+                  description: True if a plain topic has replaced an encrypted one, until the store is encrypted again.
                 encryption:
                   type: object
                   description: The encryption that is in force. Unset for a plain topic.

@@ -3658,6 +3658,10 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              decrypted:
+                description: True if a plain topic has replaced an encrypted one,
+                  until the store is encrypted again.
+                type: boolean
               encryption:
                 description: The encryption that is in force. Unset for a plain topic.
                 properties:

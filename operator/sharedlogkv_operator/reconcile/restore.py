@@ -95,6 +95,8 @@ class RestoreStep:
         action = choose_job_action(spec, status, job, is_job_current=is_current, now=now)
         if unreadable or (reported is None and action is not JobAction.DELETE):
             action = None  # The status may be outdated, and no replica could take the data.
+        if status is not None and status.warnings and status != previous:
+            action = None  # The Job has the only copy of its warnings until the status is written.
         finding = describe_restore(spec, status, None if action is JobAction.REPLACE else job)
         if spec.bootstrap and status is None and replicas is not None and replicas.lacks_restore_api:
             finding = UNSUPPORTED

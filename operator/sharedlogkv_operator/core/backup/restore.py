@@ -32,6 +32,8 @@ ENCRYPTED_SOURCE: Final = (
     "topic.name"
 )
 
+PLAIN_TARGET: Final = "spec.bootstrap names a key for encrypted backups, but the data is not encrypted in this store"
+
 FAILED_ATTEMPTS_LIMIT: Final = 3
 """From this many failures on, the reason is `RestoreFailed`, also during an attempt. A change would reset alerts."""
 
@@ -62,9 +64,12 @@ def update_restore_status(
         return status
     if status.backup_revision == 0:
         return structs.replace(status, empty=True)
-    result = job.result if job is not None and spec.bootstrap is not None and spec.bootstrap.backup else None
-    if result is not None and result.revision == status.backup_revision:
-        return structs.replace(status, location=result.location, warnings=list(result.warnings))
+    source, result = spec.bootstrap and spec.bootstrap.backup, job and job.result
+    if source and result and result.revision == status.backup_revision:
+        warnings = list(result.warnings)
+        if source.identity_secret_ref and spec.encryption is None and "not encrypted" not in " ".join(warnings):
+            warnings.append(PLAIN_TARGET)  # The command of an older image does not warn.
+        return structs.replace(status, location=result.location, warnings=warnings)
     if previous is not None and structs.replace(previous, location=None, warnings=[]) == status:
         return previous
     return status

@@ -79,6 +79,7 @@ CONDITIONS_WITH_EVENTS: Final = (
     "LeaderElected",
     "Ready",
     "BackedUp",
+    "Decrypted",
     "Deprecated",
     "FieldsIgnored",
     "Oversized",

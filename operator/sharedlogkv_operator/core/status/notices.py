@@ -49,6 +49,9 @@ def _spec_notices(resource: PartialResource, replicas: Replicas | None) -> Itera
     if resource.spec.access.mode is AccessMode.OPEN:
         message = "every client that reaches the store may read and write all keys, because spec.access.mode is Open"
         yield Finding(Reason.ACCESS_OPEN, message).to_condition("Open", TRUE)
+    if _is_decrypted(resource):
+        message = "the store leaves or has left an encrypted topic for a plain one, whose readers see all data"
+        yield Finding(Reason.ENCRYPTION_REMOVED, message).to_condition("Decrypted", TRUE)
     if resource.deprecations:
         yield Finding(Reason.DEPRECATED_FIELDS, "; ".join(resource.deprecations)).to_condition("Deprecated", TRUE)
     if outdated := describe_outdated_manifest(resource):
@@ -57,6 +60,14 @@ def _spec_notices(resource: PartialResource, replicas: Replicas | None) -> Itera
         yield ignored.to_condition("FieldsIgnored", TRUE)
     if warning := describe_oversize(resource.spec, replicas.pods if replicas else ()):
         yield Finding(Reason.MAX_BYTES_ABOVE_MEMORY, warning).to_condition("Oversized", TRUE)
+
+
+def _is_decrypted(resource: Resource) -> bool:
+    """Return True if a plain topic has replaced an encrypted one, or if a move is about to fill such a topic."""
+    if resource.encryption is None:
+        return "decrypted" in resource.status
+    move = resource.move
+    return resource.is_moving and move is not None and move.topic_id is not None and move.encryption_key is None
 
 
 def _topic_notices(outcome: Outcome, previous: Previous) -> list[Condition]:

@@ -9,7 +9,7 @@ from typing import Final
 
 from sharedlogkv.api.reasons import GRACE_SECONDS, Reason
 from sharedlogkv_operator.core.children.manifests import build_endpoint, build_etcd_endpoint, build_selector_text
-from sharedlogkv_operator.core.json_fields import JsonObject, get_objects
+from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
 from sharedlogkv_operator.core.model.backup_status import RestoreState, parse_restore_status
 from sharedlogkv_operator.core.model.conditions import (
     CONDITION_TYPES,
@@ -39,6 +39,7 @@ KEPT_FIELDS: Final = (
     "etcdEndpoint",
     "topic",
     "encryption",
+    "decrypted",
     "progress",
     "replicas",
     "readyReplicas",
@@ -120,9 +121,16 @@ def build_status(
 
 
 def add_encryption(status: JsonObject, resource: Resource) -> dict[str, object]:
-    """Return the status with the encryption that is in force. A plain store has no such field."""
-    others = {name: value for name, value in status.items() if name != "encryption"}
-    return others if resource.encryption is None else {**others, "encryption": resource.encryption.to_json()}
+    """Return the status with the encryption that is in force. A plain store has no such field.
+
+    Each change of the topic passes here, so this also records that a plain topic has replaced an encrypted one. Without
+    `neededKeys`, the spec had only asked for encryption.
+    """
+    others = {name: value for name, value in status.items() if name not in ("encryption", "decrypted")}
+    if resource.encryption is not None:
+        return {**others, "encryption": resource.encryption.to_json()}
+    is_decrypted = status.get("decrypted") or get_object(status, "encryption").get("neededKeys")
+    return {**others, "decrypted": True} if is_decrypted else others
 
 
 def _update_backup_fields(status: dict[str, object], resource: Resource, outcome: Outcome) -> None:

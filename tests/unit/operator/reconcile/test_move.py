@@ -262,3 +262,30 @@ async def test_a_rescued_store_keeps_its_leader_if_the_spec_says_leaderless():
     await world.reconcile()
     assert world.write_mode == "Leader"
     assert "writeMode to Leader" in world.condition("ManifestOutdated").message
+
+
+@in_virtual_time
+async def test_a_move_to_a_plain_topic_warns_from_before_the_copy_until_the_store_is_encrypted_again():
+    cluster = ModelCluster()
+    async with cluster.run(encryption=ENCRYPTION):
+        cluster.arm({})
+        cluster.commit(encryption=None, topic=RENAME)
+        await cluster.wait_until(lambda: cluster.has_condition("Decrypted"), "the warning")
+        assert cluster.step == "Preparing"
+        await cluster.wait_until(lambda: cluster.step == "Done" and cluster.is_settled, "the move")
+        cluster.restart_operator()
+        await cluster.wait(300)
+        assert (cluster.has_condition("Decrypted"), cluster.status["decrypted"]) == (True, True)
+        assert list_warnings(cluster).count("EncryptionRemoved") == 1
+        cluster.commit(encryption=ENCRYPTION, topic={"name": "demo.third", "moveFrom": cluster.topic_id})
+        await cluster.wait_until(lambda: "encryption" in cluster.status and cluster.is_settled, "the way back")
+        assert (cluster.has_condition("Decrypted"), "decrypted" in cluster.status) == (False, False)
+
+
+@pytest.mark.parametrize(("before", "after"), [(None, None), (None, ENCRYPTION), (ENCRYPTION, ENCRYPTION)])
+@in_virtual_time
+async def test_a_move_that_keeps_or_adds_encryption_does_not_warn_of_plain_data(before, after):
+    cluster = ModelCluster()
+    async with cluster.run(encryption=before):
+        await move(cluster, encryption=after, topic=RENAME)
+        assert ("EncryptionRemoved" in list_warnings(cluster), "decrypted" in cluster.status) == (False, False)

@@ -19,6 +19,7 @@ from tests.support.operator.jobs import (
     report_restore,
     run_pod,
     start_backup,
+    succeeded,
 )
 from tests.support.operator.world import World
 
@@ -107,6 +108,24 @@ async def test_a_restore_asks_for_the_secret_with_the_identity_and_mounts_it():
     await change(world, bootstrap={"backup": STORAGE | {"identitySecretRef": {"name": "restore-key"}}})
     (job,) = list_jobs(world)
     assert find_volume(job, *parse_command(job).identity_files)["secret"] == {"secretName": "restore-key"}
+
+
+@pytest.mark.parametrize(
+    ("spec", "reported", "count"),
+    [({}, ["its data is not encrypted in this store"], 1), ({}, [], 1), ({"encryption": ENCRYPTION}, [], 0)],
+    ids=["plain store", "plain store with an older image", "encrypted store"],
+)
+async def test_an_encrypted_backup_leaves_a_lasting_warning_in_the_status_of_a_plain_store(spec, reported, count):
+    world = await start(bootstrap={"backup": STORAGE | {"identitySecretRef": {"name": "restore-key"}}}, **spec)
+    (job,) = list_jobs(world)
+    run_pod(world, job, succeeded(7, warnings=reported))
+    end_job(world, job)
+    report_restore(world, "Finished", 7)
+    for _ in range(3):
+        await world.reconcile()
+    warnings = world.status["restore"].get("warnings", [])
+    assert (list_jobs(world), len(warnings), world.event_reasons.count("RestoreWarning")) == ([], count, count)
+    assert all("not encrypted in this store" in each for each in warnings)
 
 
 async def test_the_file_of_an_encrypted_clone_has_its_key_in_memory():

@@ -200,6 +200,15 @@ async def test_the_warning_of_a_restore_is_announced_once_and_outlives_the_job()
     assert world.event_reasons.count("RestoreWarning") == 1
 
 
+async def test_the_job_stays_until_the_status_has_its_warning():
+    world = await start("Awaited")
+    run_pod(world, job := find_job(world), succeeded(7, warnings=["plain data"]))
+    end_job(world, job)
+    report_restore(world, "Finished", 7)
+    await world.reconcile()
+    assert (find_job(world) is not None, world.status["restore"]["warnings"]) == (True, ["plain data"])
+
+
 async def test_an_empty_start_names_no_backup():
     world = await start("Awaited", writeMode="Leader", bootstrap={"backup": {**STORAGE, "allowEmpty": True}})
     run_pod(world, find_job(world), succeeded(0, location=STORAGE["url"], empty=True))
