@@ -6,7 +6,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from typing import Final, NoReturn
 
-from sharedlogkv.cli import quick_start
+from sharedlogkv.cli import plain_data, quick_start
 from sharedlogkv.cli.arguments import parse_arguments
 from sharedlogkv.cli.dispatch import load, run_command
 from sharedlogkv.cli.errors import CommandExited, CommandFailed, ExitStatus, Signalled
@@ -45,6 +45,7 @@ def run(words: Sequence[str], environ: Mapping[str, str], *, is_plugin: bool = F
     if words and words[0] == "check-kafka" and not is_plugin:
         _require_posix("slkv check-kafka")
         return _check_kafka(words[1:], environ)
+    plain_data.warnings.clear()
     arguments = parse_arguments(words, environ, is_plugin=is_plugin)
     if is_plugin or arguments.command in _POSIX_COMMANDS:
         _require_posix("kubectl slkv" if is_plugin else f"slkv {arguments.command}")

@@ -1,8 +1,9 @@
 """Formats the results of commands: `format_*` returns text for people, and `build_*` returns the HTTP API's JSON."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
+from sharedlogkv.cli import plain_data
 from sharedlogkv.cli.excerpts import format_values, format_visibly
 from sharedlogkv.cli.points import format_local, format_moment
 from sharedlogkv.cli.records import Arguments
@@ -17,10 +18,10 @@ VALUE_CHARACTERS: Final = 60
 MERGED_REVISIONS: Final = "the topic's compaction lag is short, so a revision may stand for several changes"
 
 
-def show(arguments: Arguments, lines: Iterable[str], document: object) -> None:
+def show(arguments: Arguments, lines: Iterable[str], document: Mapping[str, Any]) -> None:
     """Print a result as lines, or as a document with `--output json`."""
     if arguments.output == "json":
-        streams.write_json(document)
+        streams.write_json(plain_data.add_warnings(document))
     else:
         streams.write_lines(lines)
 

@@ -8,6 +8,7 @@ import socket
 from functools import partial
 from typing import Final, Literal
 
+from sharedlogkv.cli import plain_data
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.options.local import DEFAULT_ETCD_PORT, ServeArguments
 from sharedlogkv.cli.terminal import streams
@@ -17,6 +18,7 @@ from sharedlogkv.inputs.addresses import is_loopback
 
 HOST: Final = store_access.DEFAULT_HOST
 DEFAULT_PORT: Final = store_access.DEFAULT_PORT
+_ENCRYPTION_VARIABLES: Final = ("SLKV_REPLICA_ENCRYPTION_KEYS_DIR", "SLKV_REPLICA_ENCRYPTION_KEY")
 
 
 def serve(arguments: ServeArguments) -> None:
@@ -26,6 +28,7 @@ def serve(arguments: ServeArguments) -> None:
         CommandFailed: the host, a given port or the log can't be used.
     """
     host, log = arguments.host, arguments.log
+    plain_data.warn_of_variables(*_ENCRYPTION_VARIABLES, cause="only sharedlogkv-replica encrypts its log")
     options = [] if arguments.max_txn_ops is None else [f"--max-txn-ops={arguments.max_txn_ops}"]
     options += ["--etcd-user-management=true"] if arguments.etcd_user_management else []
     # The ports open before the slow imports. So a command that follows `slkv serve &` waits instead of failing.

@@ -40,6 +40,7 @@ class Target:
         item_limit_bytes: size of the largest key with its value that it accepts.
         records_origin: False if the replica is too old to record the id of the backup.
         backup_revision: revision of the backup of its last restore; 0 if there is none.
+        is_encrypted: True if its log is encrypted.
     """
 
     name: str
@@ -49,6 +50,7 @@ class Target:
     item_limit_bytes: float
     records_origin: bool
     backup_revision: int
+    is_encrypted: bool = False
 
     @classmethod
     async def ask(cls, client: Store) -> Self:
@@ -60,7 +62,8 @@ class Target:
             await asyncio.sleep(_POLL_SECONDS)
         store, restore = status["store"], status["restore"]
         sizes = store["keys"], store["leases"], store.get("itemLimitBytes", math.inf)
-        return cls(store.get("name", ""), restore["state"], *sizes, "id" in store, restore.get("backupRevision", 0))
+        revision, is_encrypted = restore.get("backupRevision", 0), bool(status.get("encryption"))
+        return cls(store.get("name", ""), restore["state"], *sizes, "id" in store, revision, is_encrypted)
 
 
 async def _read_status(store: Store) -> Json:

@@ -7,11 +7,14 @@ import secrets
 import signal
 import subprocess
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from sharedlogkv.cli.backup.age_keys import derive_recipient, generate_identity
+from sharedlogkv.cli.backup.catalog import build_name
+from sharedlogkv.cli.backup.file_format import open_writer, parse_head
 from sharedlogkv.cli.errors import ExitStatus
 from tests.integration.backup.s3.transfers import FOLDER
 from tests.support.mock_s3 import mock_s3
@@ -195,3 +198,33 @@ def test_a_recipient_of_small_order_is_refused(url, slkv, tmp_path, key):
 def test_an_identity_for_a_plain_backup_gets_a_warning(url, slkv):
     result = slkv(url, "backup", "--verify", SAMPLE.with_name("version-1.slkv.gz"), IDENTITY)
     assert (result.status, "is not encrypted" in result.notes) == (0, True)
+
+
+def test_a_reader_without_a_key_sees_the_name_the_time_the_revision_and_the_count(slkv, tmp_path):
+    with leading("--owner=cluster/shop/orders") as replica:
+        revision = fill(url := f"http://{LOOPBACK}:{replica.http_port}", 3)
+        saved = slkv(url, "backup", tmp_path / "file", RECIPIENT, "-o", "json").json()
+    seen = json.loads((tmp_path / "file").read_bytes().partition(b"\n")[0])
+    assert (seen["storeName"], seen["time"]) == ("cluster/shop/orders", saved["time"])
+    assert (seen["revision"], seen["expectedKeys"]) == (int(revision), 3)
+
+
+def test_a_writer_of_the_folder_can_delete_a_backup_unnoticed(url, slkv, tmp_path):
+    older = slkv(url, "backup", tmp_path, RECIPIENT, "-o", "json").json()
+    fill(url, 3, value="later")
+    Path(slkv(url, "backup", tmp_path, RECIPIENT, "-o", "json").json()["location"]).unlink()
+    assert slkv(url, "restore", "--verify", tmp_path, IDENTITY, "-o", "json").json() == older
+
+
+def test_a_writer_of_the_folder_can_forge_a_backup_with_the_public_key(start_store, url, slkv, tmp_path):
+    real = Path(slkv(url, "backup", tmp_path, RECIPIENT, "-o", "json").json()["location"])
+    header = parse_head(real.read_bytes(), "real")
+    header = replace(header, id="f" * 16, sequence=header.sequence + 1, revision=header.revision + 1, expected_keys=1)
+    with (
+        (tmp_path / build_name(header)).open("wb") as file,
+        open_writer(file.write, header, [RECIPIENT.partition("=")[2]]) as writer,
+    ):
+        writer.add_page("items", [{"key": "forged", "value": "1", "version": 1}])
+        writer.finish()
+    assert slkv(target := start_store().url, "restore", tmp_path, IDENTITY).status == 0
+    assert slkv(target, "ls", "--keys-only").output == "forged\n"

@@ -187,3 +187,14 @@ def test_bash_completes_commands_options_and_values(line, words):
     """
     done = subprocess.run(["bash", "-c", script], env=build_environ(), capture_output=True, text=True, check=True)
     assert done.stdout.split() == words.split()
+
+
+@pytest.mark.parametrize("name", ["SLKV_REPLICA_ENCRYPTION_KEYS_DIR", "SLKV_REPLICA_ENCRYPTION_KEY"])
+def test_a_variable_of_encryption_is_named_as_unused(tmp_path, name):
+    command, environ = ["slkv", "serve", "--port=0", "--etcd-port=0"], build_environ(**{name: "first"})
+    pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
+    with subprocess.Popen(command, cwd=tmp_path, env=environ, **pipes) as process:
+        welcome = process.stdout.readline()
+        process.terminate()
+        notes = process.communicate(timeout=30)[1]
+    assert ("The store runs" in welcome, f"warning: {name} is not used" in notes) == (True, True)

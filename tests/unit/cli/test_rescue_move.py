@@ -176,3 +176,17 @@ def test_no_cancellation_locks_the_rescue_of_a_lost_topic_out(store, has_cancell
 def test_a_plan_for_another_kafka_is_not_carried_out(store):
     store.on_connect = partial(store.edit, kafka={"bootstrapServers": "typo:9092"})
     assert (store.run(NEXT), store.patches) == ("4 the store has changed since the plan; repeat this", [])
+
+
+@pytest.mark.parametrize("is_decrypted", [False, True])
+def test_the_result_warns_if_a_plain_topic_has_replaced_an_encrypted_one(store, capfd, is_decrypted):
+    def report_end():
+        store.report_move("Done")
+        seen = {"observedGeneration": store.resource["metadata"]["generation"]}
+        if is_decrypted:
+            store.resource["status"]["conditions"].append({"type": "Decrypted", "status": "True", **seen})
+
+    assert store.run(NEXT, steps=[report_end] * 2) == "0"
+    output, notes = capfd.readouterr()
+    warning = "the former topic is encrypted, but its data is not encrypted in the new one"
+    assert (json.loads(output).get("warnings") == [warning], warning in notes) == (is_decrypted, is_decrypted)

@@ -22,6 +22,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from typing import IO, Any, Final, Self
 
+from sharedlogkv.cli import plain_data
 from sharedlogkv.cli.backup.age_keys import AGE_FILE_START, NoIdentity, derive_recipient
 from sharedlogkv.cli.backup.age_stream import AgeStream, BadAgeStream, OtherRecipient, open_decrypted, start_encryption
 from sharedlogkv.cli.backup.header import ACCOUNTS_VERSION, ENCRYPTED_VERSION, FIRST_VERSION, FORMAT, Header
@@ -175,6 +176,8 @@ class BackupReader:
             NoIdentity: none of these private keys opens the backup.
         """
         if not self.header.is_encrypted:
+            if identities:
+                plain_data.warn(f"--identity is not used, because {self._name} is not encrypted")
             yield self
             return
         if not identities:

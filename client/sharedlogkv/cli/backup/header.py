@@ -107,6 +107,7 @@ class Header:
         accounts: None if the store had no users and roles from etcd's API.
         eventual: None unless the backup was taken with `--consistency eventual`.
         is_encrypted: True if the rest of the file needs a private key.
+        is_decrypted: True for a plain backup of an encrypted store. Earlier releases do not record it.
         is_unproven: True if the backup is of a past state that may lack keys.
     """
 
@@ -124,6 +125,7 @@ class Header:
     accounts: AccountSummary | None = None
     eventual: EventualSource | None = None
     is_encrypted: bool = False
+    is_decrypted: bool = False
     is_unproven: bool = False
 
     @classmethod
@@ -146,6 +148,7 @@ class Header:
             accounts=AccountSummary.parse(document["accounts"]) if has_accounts else None,
             eventual=EventualSource.parse(document),
             is_encrypted=is_encrypted,
+            is_decrypted=bool(document.get("decrypted")),
             is_unproven=bool(document.get("unproven")),
         )
 
@@ -162,6 +165,7 @@ class Header:
             "takenOverFrom": self.taken_over_from,
             "adoptedRevision": self.adopted_revision,
             "accounts": self.accounts and self.accounts.build_json(),
+            "decrypted": self.is_decrypted,
             "unproven": self.is_unproven,
         }
         plain_version = FIRST_VERSION if self.accounts is None else ACCOUNTS_VERSION
@@ -196,6 +200,12 @@ class Header:
     def times(self) -> tuple[datetime | None, datetime | None]:
         """The start by the command's clock and by the replica's. None stands for an unknown time."""
         return _parse_time(self.time), _parse_time(self.store_time)
+
+    def name_encrypted_source(self, name: str) -> str:
+        """Return the backup `name` or its store, whichever is encrypted; empty if both are plain."""
+        if self.is_decrypted:
+            return f"the store of {name}"
+        return name if self.is_encrypted else ""
 
     def describe_store(self) -> str:
         """Return the store for a message."""

@@ -8,6 +8,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import IO, NamedTuple
 
+from sharedlogkv.cli import plain_data
 from sharedlogkv.cli.backup.age_keys import NO_KEYS, AgeKeys, read_age_keys
 from sharedlogkv.cli.backup.catalog import SeveralStores
 from sharedlogkv.cli.backup.file_format import BackupReader, NotABackup
@@ -70,8 +71,6 @@ def _choose(folder: Folder, arguments: LocationArguments, target_name: str = "")
 
 
 def _show(summary: Summary, verb: str, arguments: LocationArguments, warnings: list[str]) -> None:
-    if arguments.identity_files and not summary.header.is_encrypted:
-        streams.warn_unused("--identity", f"{summary.location} is not encrypted")
     replace(summary, warnings=[*warnings, *summary.warnings]).show(verb, arguments)
 
 
@@ -121,6 +120,8 @@ async def restore_file(
         if not with_users and verified.summary.header.accounts is not None:
             verified = verified.leave_out_accounts()
         summary, run = verified.summary, Restore(store)
+        if (source := summary.header.name_encrypted_source("the backup")) and not target.is_encrypted:
+            plain_data.warn_of_copy(source, "this store")
         await run.begin(verified.describe(names_origin=target.records_origin))
         if target.leases or (target.keys and target.restore_state == "Running"):
             streams.note(f"the restore replaces {_describe_content(target)}")

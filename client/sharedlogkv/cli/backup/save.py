@@ -7,6 +7,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Final
 
+from sharedlogkv.cli import plain_data
 from sharedlogkv.cli.backup.adoption import find_adopted_revision
 from sharedlogkv.cli.backup.age_keys import NO_KEYS, AgeKeys, read_age_keys
 from sharedlogkv.cli.backup.catalog import build_name, find_store_id
@@ -35,6 +36,7 @@ from sharedlogkv.client.model import PAGE_ITEMS, Json
 from sharedlogkv.client.past.states import State
 
 _NAME_CHARACTERS: Final = 300  # so that the first line stays within its limit
+_STORAGE_ENCRYPTION: Final = ("SLKV_S3_SERVER_SIDE_ENCRYPTION", "SLKV_S3_KMS_KEY_ID")
 
 
 async def save_backup(store: Store, arguments: BackupArguments) -> None:
@@ -62,6 +64,8 @@ async def save_backup(store: Store, arguments: BackupArguments) -> None:
         state = State(past.sources, header.revision) if at is None else await past.read_logged_state(at)
         if state.is_before_beginning and "SLKV_CLONE" in os.environ:  # The operator would serve the empty store.
             raise CommandFailed("the time is before the source's oldest change; correct it", ExitStatus.HISTORY_GONE)
+        if state.log is not None and present.document.get("encrypted"):
+            plain_data.warn_of_copy("the store", plain_data.TEMPORARY_FILES)
         content = await source.read_content(state, present)
         if content.lacks_past_leases:
             streams.note(
@@ -130,6 +134,8 @@ def _parse_target(arguments: BackupArguments) -> Location:
         streams.warn_unused("--strict-retention", "without --keep or --keep-for no backup expires")
     if arguments.replace and (target.is_folder or target.is_standard_output):
         streams.warn_unused("--replace", "the target is no file")
+    if target.is_local:
+        plain_data.warn_of_variables(*_STORAGE_ENCRYPTION, cause="the target is not in S3")
     return target
 
 
@@ -142,11 +148,14 @@ def _summarize_accounts(document: Json | None, *, is_past: bool) -> AccountSumma
 
 def _build_header(present: Present, keys: AgeKeys, *, now: datetime, is_past: bool) -> Header:
     """Return the first line. Raises `CommandFailed` if an encrypted store would get a plain backup unasked."""
-    if present.document.get("encrypted") and not (keys.recipients or keys.allows_plain):
+    is_decrypted = bool(present.document.get("encrypted")) and not keys.recipients
+    if keys.allows_plain and not is_decrypted:
+        plain_data.warn("--plaintext is not used, because the store is not encrypted")
+    if is_decrypted and not keys.allows_plain:
         advice = "add --recipient with a public key from `age-keygen`, or --plaintext"
         raise CommandFailed(f"the store is encrypted, and this backup would be plain; {advice}", ExitStatus.USAGE)
     revision, count = present.document["revision"], present.document["keys"]
-    header = Header(revision, format_moment(now), count, is_encrypted=bool(keys.recipients))
+    header = Header(revision, format_moment(now), count, is_encrypted=bool(keys.recipients), is_decrypted=is_decrypted)
     store = present.document.get("store")
     if store is None:  # the replica is of version 0.2
         return header
@@ -180,7 +189,7 @@ async def _write(
         else judge_replaced(target, header, replaces=replaces, is_doubtful=content.is_doubtful)
     )
     if location.endswith(".age") and not header.is_encrypted:
-        streams.note(f"warning: in spite of its name, {location} will not be encrypted; that needs --recipient")
+        plain_data.warn(f"in spite of its name, {location} will not be encrypted; that needs --recipient")
     with (
         target.storage.create(location) as write,
         open_writer(write, header, keys.recipients) as writer,

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+from sharedlogkv.cli import plain_data
 from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.backup.locations import Location
 from sharedlogkv.cli.backup.replaced_files import keep_copy
@@ -57,7 +58,7 @@ class Summary:
             streams.note(header.eventual.describe())
         elif header.eventual is not None:
             warnings.insert(0, header.eventual.describe())
-        shortened = [shorten(each, _WARNING_CHARACTERS) for each in warnings[:_WARNINGS]]
+        shortened = [shorten(each, _WARNING_CHARACTERS) for each in [*plain_data.warnings, *warnings][:_WARNINGS]]
         document |= {"deleted": self.deleted, "warnings": shortened}
         content = f"{format_count(keys, 'key')} and {format_count(leases, 'lease')} of revision {header.revision}"
         if header.accounts is not None:

@@ -3,7 +3,7 @@
 import os
 from typing import Final
 
-from sharedlogkv.cli import results
+from sharedlogkv.cli import plain_data, results
 from sharedlogkv.cli.connection import Connection
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.migration import snapshot_file
@@ -31,6 +31,8 @@ async def migrate(store_connection: Connection, arguments: MigrationArguments) -
         await _require_store(store)
         source, target = (etcd, StoreTarget(store)) if arguments.command == "import-etcd" else (store, EtcdTarget(etcd))
         summary = await copy_all(source, target)
+    if source.is_encrypted and not target.gateway.is_encrypted:
+        plain_data.warn_of_copy("the source", target.gateway.name)
     if arguments.etcd_user is not None and not etcd.has_logged_in:
         streams.warn_unused("--etcd-user", "etcd has not asked for a login")
     _show(arguments, summary, source.name, target.gateway.name)

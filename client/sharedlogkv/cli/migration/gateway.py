@@ -62,10 +62,14 @@ def revision_of(response: Message) -> int:
 
 
 class Gateway:
-    """Calls one server, which may have several URLs. `name` stands for it in messages."""
+    """Calls one server, which may have several URLs. `name` stands for it in messages.
+
+    `is_encrypted` is True once the server has answered as a store with an encrypted log.
+    """
 
     def __init__(self, name: str, session: aiohttp.ClientSession, connection: Connection, login: Login | None) -> None:
         self.name = name
+        self.is_encrypted = False
         self._session = session
         self._connection = connection
         self._login = login
@@ -116,6 +120,7 @@ class Gateway:
                 allow_redirects=False,
             ) as response:
                 body = await response.read()
+                self.is_encrypted |= "SLKV-Encrypted" in response.headers
         except (aiohttp.InvalidURL, aiohttp.NonHttpUrlClientError) as error:
             raise CommandFailed(f"{url} is no URL such as https://host:2379", ExitStatus.USAGE) from error
         except aiohttp.ClientSSLError as error:

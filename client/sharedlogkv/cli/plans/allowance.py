@@ -24,12 +24,14 @@ class Allowance:
         writable: the keys that the caller may write.
         value_limit_bytes: the largest value, and the largest body of a transaction; None if it is unknown.
         store_name: the name that the store's backups have.
+        is_encrypted: True if the store's log is encrypted.
     """
 
     write_mode: str = "Leader"
     writable: tuple[KeyRange, ...] = (_ALL_KEYS,)
     value_limit_bytes: int | None = None
     store_name: str = ""
+    is_encrypted: bool = False
 
     @classmethod
     async def ask(cls, store: Store) -> Self:
@@ -37,7 +39,8 @@ class Allowance:
         if (answer := await ask_rights(store)) is None:
             return cls()
         writable = tuple(map(_parse_range, answer["write"]))
-        return cls(answer["writeMode"], writable, answer.get("valueLimitBytes"), answer.get("store", ""))
+        name, is_encrypted = answer.get("store", ""), answer.get("encrypted", False)
+        return cls(answer["writeMode"], writable, answer.get("valueLimitBytes"), name, is_encrypted)
 
     def find_obstacle(self, plan: Plan, max_deletions: int | None) -> CommandFailed | None:
         """Return why the store or the option `--max-deletions` would refuse the plan, or a part of it."""

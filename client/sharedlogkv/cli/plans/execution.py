@@ -5,6 +5,7 @@ import shlex
 import sys
 from collections.abc import Iterable, Mapping
 
+from sharedlogkv.cli import plain_data
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.options.plans import PlanArguments
 from sharedlogkv.cli.plans.allowance import Allowance
@@ -147,7 +148,7 @@ class Execution:
         """
         plan, receipt = self._plan, self._receipt
         if self._arguments.output == "json":
-            streams.write_json({**members, **self._build_json()})
+            streams.write_json(plain_data.add_warnings({**members, **self._build_json()}))
         elif plan and not self._arguments.dry_run:
             written = format_count(sum(receipt.revisions.values()), "key")
             lines = [f"Wrote {written}. Before that, the revision was {plan.revision}."]

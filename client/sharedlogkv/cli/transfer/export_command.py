@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from sharedlogkv.cli import results
+from sharedlogkv.cli import plain_data, results
 from sharedlogkv.cli.backup.locations import Location
 from sharedlogkv.cli.backup.storage import LocalStorage
 from sharedlogkv.cli.backup.store_data import protect_data
@@ -17,6 +17,7 @@ from sharedlogkv.cli.files.errors import explain_errors
 from sharedlogkv.cli.files.replacement import replace_file
 from sharedlogkv.cli.options.export import ExportArguments
 from sharedlogkv.cli.past.reading import open_past
+from sharedlogkv.cli.plans.allowance import Allowance
 from sharedlogkv.cli.plans.question import require_consent
 from sharedlogkv.cli.points import describe_point
 from sharedlogkv.cli.reads import advise_in_outage
@@ -57,7 +58,7 @@ async def run_export(store: Store, arguments: ExportArguments) -> None:
     if is_output and format_name == "env" and arguments.output == "json":
         streams.warn_unused("--output", "the keys take the output")
     if arguments.target.endswith(".age"):
-        streams.note(f"warning: in spite of its name, {arguments.target} will not be encrypted; only a backup can be")
+        plain_data.warn(f"in spite of its name, {arguments.target} will not be encrypted; only a backup can be")
     scope = Scope(as_folder(arguments.prefix or b""), is_prefix=True)
     with open_spool() as items:
         chosen = arguments.consistency
@@ -70,6 +71,8 @@ async def run_export(store: Store, arguments: ExportArguments) -> None:
         if state.doubt and (arguments.prune or (not is_output and parse_path(arguments.target).is_file())):
             problem = "nothing was written, because the target would lose the keys that this state may lack"
             raise CommandFailed(f"{problem}; export it to a new target, without --prune", ExitStatus.HISTORY_GONE)
+        if (await Allowance.ask(store)).is_encrypted:
+            plain_data.warn_of_copy("the store", "an export; `backup --recipient` encrypts it")
         if is_output:
             _write_output(items, format_name, is_dry_run=arguments.dry_run)
             return

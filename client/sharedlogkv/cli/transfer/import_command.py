@@ -3,6 +3,7 @@
 import contextlib
 from typing import Final
 
+from sharedlogkv.cli import plain_data
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.excerpts import format_visibly
 from sharedlogkv.cli.options.plans import ImportArguments
@@ -28,6 +29,8 @@ async def run_import(store: Store, arguments: ImportArguments) -> None:
     layout = await read_former_layout(store, prefix := arguments.prefix or b"")
     async with contextlib.AsyncExitStack() as stack:
         source = stack.enter_context(open_source(arguments, prefix, store_name=allowance.store_name, layout=layout))
+        if source.encrypted_source and not allowance.is_encrypted:
+            plain_data.warn_of_copy(source.encrypted_source, "this store")
         if arguments.prune and source.is_empty:
             content = "only placeholders such as .gitkeep" if source.count else "no keys"
             problem = f"nothing was written, because {source.name} has {content}, and --prune would delete all"

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Set
 from dataclasses import dataclass
 from typing import IO, Final
 
+from sharedlogkv.cli import plain_data
 from sharedlogkv.cli.backup.age_keys import read_age_keys
 from sharedlogkv.cli.backup.file_format import BackupReader
 from sharedlogkv.cli.backup.folder import read_folder as read_backups
@@ -39,6 +40,7 @@ class Source:
         is_secret: True if no value may be shown.
         faults: the number of files that are left out for their wrong content.
         may_lack_keys: True if the absence of a key proves nothing.
+        encrypted_source: the result of `Header.name_encrypted_source` for a backup; otherwise empty.
     """
 
     name: str
@@ -49,6 +51,7 @@ class Source:
     is_secret: bool
     faults: int
     may_lack_keys: bool
+    encrypted_source: str = ""
 
     @property
     def count(self) -> int:
@@ -93,6 +96,7 @@ def open_source(
         CommandFailed: the source can't be read, or has a fault.
     """
     identities = read_age_keys(arguments, location=arguments.source).identities
+    encrypted_source = ""
     with open_spool() as keys, open_spool() as left_out:
         with _open(arguments, store_name) as (name, format_name, file), count_progress() as advance:
             _check_options(arguments, name, format_name)
@@ -107,6 +111,9 @@ def open_source(
                 consul.read(file, name, collector, is_certain=arguments.format is not None)
             else:
                 with BackupReader(file, name).decrypt(identities) as reader:
+                    encrypted_source = reader.header.name_encrypted_source("the backup")
+                    if reader.header.is_encrypted:
+                        plain_data.warn_of_copy(encrypted_source, plain_data.TEMPORARY_FILES)
                     backup.read(reader, name, collector, drops_leases=arguments.drop_leases)
         scope = collector.finish()
         collector.show_remarks()
@@ -116,9 +123,8 @@ def open_source(
                 "" if arguments.from_prefix is not None else "; to take keys with another prefix, add --from-prefix"
             )
             raise CommandFailed(no_match + advice, ExitStatus.NOT_FOUND)
-        yield Source(
-            name, format_name, scope, keys, left_out, collector.is_secret, collector.faults, collector.may_lack_keys
-        )
+        findings = collector.is_secret, collector.faults, collector.may_lack_keys
+        yield Source(name, format_name, scope, keys, left_out, *findings, encrypted_source)
 
 
 @contextlib.contextmanager

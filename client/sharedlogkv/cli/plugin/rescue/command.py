@@ -3,7 +3,7 @@
 import json
 
 from sharedlogkv.api.names import Feature
-from sharedlogkv.cli import results
+from sharedlogkv.cli import plain_data, results
 from sharedlogkv.cli.options.rescue import RescueArguments
 from sharedlogkv.cli.plans.question import require_consent
 from sharedlogkv.cli.plugin.discovery import find_store
@@ -94,6 +94,8 @@ async def _carry_out(store: RescuedStore, progress: Progress, plan: RescuePlan) 
     async for now in store.poll("the condition Ready"):
         if now.is_finished:
             break
+    if plan.encryption.decrypts or now.find_condition("Decrypted"):  # A command that only follows has no such plan.
+        plain_data.warn_of_copy("the former topic", "the new one")
     for note in (*(summary.warnings if summary else ()), *screen.list_remaining_steps(plan)):
         streams.note(note)
     results.show(store.arguments, *screen.format_result(plan, summary, moved))
