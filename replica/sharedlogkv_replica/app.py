@@ -271,6 +271,7 @@ class App:
             limits=shared.limits,
             transfers=shared.transfers,
             find_health_problem=service.state.find_health_problem,
+            is_encrypted=service.backups.is_encrypted,
         )
 
     def _add_tls(

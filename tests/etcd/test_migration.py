@@ -20,6 +20,7 @@ from sharedlogkv.cli.migration.target import MARKER_KEY, EtcdTarget
 from tests.bench.programs import free_port
 from tests.etcd.support import programs
 from tests.etcd.support.cluster import Cluster, Server, running_cluster
+from tests.support.log.encrypted import write_keys
 from tests.support.replica.cli import build_environ
 from tests.support.replica.client import ReplicaClient
 from tests.support.waiting import wait_until
@@ -412,3 +413,17 @@ def test_a_warning_names_the_credentials_that_were_not_used(move, tmp_path):
     done = slkv(*move.words, *login, "--etcd-key-file=a.key", "--key-file=b.key")
     unused = re.findall("warning: (.+) is not used", done.stderr)
     assert (done.returncode, unused) == (0, ["the key file for etcd", "the key file for the store", "--etcd-user"])
+
+
+@pytest.mark.parametrize("is_target_encrypted", [False, True])
+def test_a_copy_of_an_encrypted_store_warns_unless_its_target_is_encrypted(tmp_path, is_target_encrypted):
+    keys = write_keys(tmp_path / "keys", "first")
+    encrypted = {"SLKV_REPLICA_ENCRYPTION_KEYS_DIR": str(keys), "SLKV_REPLICA_ENCRYPTION_KEY": "first"}
+    command, server = ("import-etcd", Server.REPLICA) if is_target_encrypted else ("export-etcd", Server.ETCD)
+    with (
+        running_cluster(tmp_path / "a", Server.REPLICA, variables=encrypted) as source,
+        running_cluster(tmp_path / "b", server, variables=encrypted) as target,
+    ):
+        put(source, b"key")
+        warnings = Move(command, source, target).run()["warnings"]
+    assert any("its data is not encrypted" in each for each in warnings) != is_target_encrypted

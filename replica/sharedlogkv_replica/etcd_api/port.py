@@ -46,6 +46,7 @@ class EtcdPort(HttpServer):
 
     Args:
         find_health_problem: returns why clients should use another replica; empty if there is no reason.
+        is_encrypted: True if the store's log is encrypted.
     """
 
     def __init__(
@@ -56,12 +57,13 @@ class EtcdPort(HttpServer):
         limits: Limits,
         transfers: Transfers,
         find_health_problem: Callable[[], str],
+        is_encrypted: bool = False,
     ) -> None:
         limits = dataclasses.replace(limits, anonymous_body_bytes=ANONYMOUS_LIMIT_BYTES)
         self.api = api
         self._find_health_problem = find_health_problem
         self._context = CallContext(api, transfers, limits)
-        self._gateway = Gateway(self._context, find_health_problem)
+        self._gateway = Gateway(self._context, find_health_problem, is_encrypted=is_encrypted)
         self._http2_fields = GRPC_FIELDS | api.metadata_names | HTTP2_FIELDS | self._gateway.call_fields
         self._http2_fields |= {USER_AGENT_FIELD, GO_CLIENT_FIELD}
         super().__init__(ServerState(self._gateway, limits, api.guard.clock, counters, transfers=transfers))

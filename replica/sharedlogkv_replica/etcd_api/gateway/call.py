@@ -64,6 +64,7 @@ class GatewayCall:
         method: the row of the method table.
         request_type: the class of the method's requests.
         response_type: the class of the method's responses.
+        state: further header lines of a successful response that is not streamed.
 
     Attributes:
         call: the call.
@@ -76,6 +77,7 @@ class GatewayCall:
         method: Method,
         request_type: type[Message],
         response_type: type[Message],
+        state: bytes,
     ) -> None:
         assert request.session is not None, "the request came from a connection"
         self.call = RpcCall(context, self, method, method.path.encode(), request.session)
@@ -87,6 +89,7 @@ class GatewayCall:
         self._is_stream = method.server_streams
         self._request_type = request_type
         self._response_type = response_type
+        self._state_headers = state
         self._sender: Sender | None = None
         self._input: Iterator[bytes] | None = None  # None once the handler has got all of it
         self._output: deque[tuple[Iterator[bytes], int]] = deque()  # pieces of JSON, and the memory behind them
@@ -171,7 +174,7 @@ class GatewayCall:
             if not self.is_ended:
                 self._first_parts = parts
                 return Response(200, JSON_HEADERS, stream=self)
-            response = Response(200, JSON_HEADERS, b"".join(parts))
+            response = Response(200, JSON_HEADERS, b"".join(parts), state=self._state_headers)
         self.close()
         return response
 

@@ -99,13 +99,15 @@ class Gateway:
     Args:
         context: the methods.
         find_health_problem: returns why clients should use another replica; empty if there is no reason.
+        is_encrypted: True if the store's log is encrypted.
 
     Attributes:
         call_fields: the header fields that it reads on both versions of HTTP.
     """
 
-    def __init__(self, context: CallContext, find_health_problem: Callable[[], str]) -> None:
+    def __init__(self, context: CallContext, find_health_problem: Callable[[], str], *, is_encrypted: bool) -> None:
         self.guard = context.guard
+        self._state = b"SLKV-Encrypted: true\r\n" if is_encrypted else b""  # for `slkv export-etcd`
         self.body_limit_bytes = find_body_limit_bytes(context)
         self._context = context
         self._find_health_problem = find_health_problem
@@ -215,7 +217,9 @@ class Gateway:
         return GatewayRefused(build_error_response(*self._context.describe_error(error), is_stream=is_stream))
 
     def _build_carrier(self, request: Request, route: _Route) -> GatewayCall:
-        carrier = GatewayCall(self._context, request, route.method, route.request_type, route.response_type)
+        carrier = GatewayCall(
+            self._context, request, route.method, route.request_type, route.response_type, self._state
+        )
         tokens = [request.headers[field] for field in _TOKEN_FIELDS if field in request.headers]
         carrier.call.authorization = parse_authorization(tokens[0] if tokens else request.authorization)
         carrier.call.authority = request.host or b""

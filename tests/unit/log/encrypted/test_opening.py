@@ -54,7 +54,7 @@ def test_a_key_is_read_as_editors_and_shells_save_it(content):
     assert parse_key(content) == build_key("first")
 
 
-@pytest.mark.parametrize("content", [b"", b"hunter2", build_key("first"), build_key("first").hex().encode()])
+@pytest.mark.parametrize("content", [b"", b"hunter2", build_key("first"), build_key("first").hex()[2:].encode()])
 def test_a_file_without_a_key_is_named_with_the_remedy(content, tmp_path):
     (tmp_path / "2027").write_bytes(content)
     keyring = Keyring(tmp_path, "2027")
