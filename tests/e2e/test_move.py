@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from sharedlogkv.api.topic_move import Step
+from sharedlogkv_replica.core.records import Entry
 from tests.e2e.conftest import RELEASE
 from tests.e2e.move.clients import holding_locks, running_clients
 from tests.e2e.move.flux import Flux, syncing
@@ -31,6 +32,7 @@ from tests.support.cluster.backups import await_reason
 from tests.support.cluster.breakage import Fault
 from tests.support.cluster.kubectl import Pod, condition_of
 from tests.support.cluster.store import Store
+from tests.support.log.encrypted import build_key, forge_record
 from tests.support.log.kafka import KafkaCluster
 from tests.support.log.secured_kafka import LEADER_RIGHT, LEAST_RIGHTS, SecuredKafka
 from tests.support.waiting import wait_until
@@ -114,6 +116,37 @@ def test_a_store_in_use_moves_to_another_kafka_and_then_rescues_itself(store: St
         assert read_bound_topic(store)["id"] == new_kafka.topic_id(store.topic) != moved["id"]
         assert store.get()["spec"] == spec
         assert not condition_of(store.get(), "ManifestOutdated")
+
+
+@pytest.mark.parametrize("secret", [("leaked", "new"), ("new",)], ids="-".join)
+def test_one_commit_retires_a_leaked_key(store: Store, flux: Flux, kafka_cluster, tmp_path: Path, secret) -> None:
+    def commit(names: tuple[str, ...], **spec: object) -> None:
+        entries = {name: build_key(name).hex() for name in names}
+        store.cluster.apply_secret("topic-keys", entries, namespace=store.namespace)
+        flux.commit(etcd={"enabled": True}, encryption={"secretName": "topic-keys", "key": names[-1]}, **spec)
+
+    def list_records_of_price() -> list[Entry]:  # they are found by their size
+        return [entry for entry in kafka_cluster.read(topic) if len(entry.value or b"") > len(price)]
+
+    commit(("leaked",))
+    keys, leaving, price = fill(store, 1000), read_bound_topic(store)["id"], b"1" * 3000
+    with missing_no_read(store), running_clients(store, tmp_path) as clients:
+        commit(secret, topic={"moveFrom": leaving})
+        await_step(store, Step.DONE, leaving=leaving)
+        check_keys(store, keys)
+        topic, pods = read_bound_topic(store)["name"], store.await_pods(3)
+        with store.clients(pods) as replicas:
+            etag = replicas[0].put(b"price", price).headers["etag"]
+            (real,) = list_records_of_price()
+            kafka_cluster.produce(topic, [forge_record("leaked", real.key, Entry(b"price", b"0", b"1"))])
+            wait_until(lambda: len(list_records_of_price()) == 2, what="the repeat", timeout_seconds=MOVE_SECONDS)
+            replies = [replica.get(b"price", consistency="linearizable") for replica in replicas]
+            assert {(reply.body, reply.headers["etag"]) for reply in replies} == {(price, etag)}
+        await_reason(store, "TopicReady", "ForgedRecords")
+        clients.await_writes()
+        clients.check_history()
+    assert [key["name"] for key in store.get()["status"]["encryption"]["neededKeys"]] == ["new"]
+    assert store.pods() == pods
 
 
 def test_flux_keeps_the_fields_of_the_plugin(store: Store, flux: Flux, tmp_path: Path) -> None:

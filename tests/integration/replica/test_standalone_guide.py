@@ -18,6 +18,7 @@ from tools.project import REPOSITORY
 PAGE = "docs/standalone.md"
 CREATE_TOPIC, CREATE_SECRETS = read_commands("Prepare", PAGE)
 START, USE = read_commands("Run", PAGE)
+(CREATE_KEY,) = read_commands("Encrypt the topic", PAGE)
 TOPIC_CONFIG = dict(re.findall(r"--config ([\w.]+)=(\w+)", CREATE_TOPIC))
 """The tests' Kafka has no `kafka-topics.sh`, so an admin client sends the settings of this command."""
 
@@ -55,3 +56,19 @@ def test_two_replicas_serve_the_admin_and_refuse_other_clients(kafka_cluster: Ka
             assert shell.run(re.sub(r"host\d:8080", address, USE)).endswith("hello")
         with pytest.raises(CommandFailed, match="token"):
             shell.run("slkv get greeting", SLKV_URL=first)
+
+
+def test_a_store_is_encrypted_and_changes_its_key(kafka_cluster: KafkaCluster, tmp_path: Path) -> None:
+    environ = {"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}", "KAFKA": kafka_cluster.bootstrap_servers}
+    with kafka_cluster.new_topic("settings", config=TOPIC_CONFIG | {"min.insync.replicas": "1"}) as topic:
+        for name in ("first", "second"):
+            with closing(Shell(tmp_path, environ)) as shell:
+                shell.run(CREATE_SECRETS)
+                shell.run(CREATE_KEY.replace("first", name))
+                start, host = START.replace("/settings", f"/{topic}").strip(), choose_host()
+                replica = shell.start(f"exec {start} --encryption-keys-dir keys --encryption-key {name}", **host)
+                replica.await_output("became the leader")
+                address = f"{host['ADDRESS']}:{host['SLKV_REPLICA_HTTP_PORT']}"
+                assert shell.run(re.sub(r"host\d:8080", address, USE)).endswith("hello")
+        records = [entry for entry in kafka_cluster.read(topic) if entry.key.startswith(b"\0Slkv/e/") and entry.value]
+        assert (len({entry.value[1:5] for entry in records}), b"hello" in repr(records).encode()) == (2, False)

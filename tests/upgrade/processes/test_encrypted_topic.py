@@ -1,17 +1,18 @@
-"""The releases without encryption on an encrypted topic.
+"""Earlier releases on an encrypted topic.
 
-No record stops b693092 from serving an empty store, or a98a1b3 in the write mode `ReadOnly`. Like all these releases,
-they end at once if they get the options of encryption.
+No record stops b693092 from serving an empty store, or a98a1b3 in the write mode `ReadOnly`. Like all releases
+without encryption, they end at once if they get the options of encryption.
 """
 
 import subprocess
 
 import pytest
 
+from sharedlogkv_replica.core.records import Entry
 from tests.support.log.encrypted import write_keys
 from tests.support.replica.client import ReplicaClient
 from tests.support.waiting import wait_until
-from tests.upgrade.releases import WITHOUT_ENCRYPTION, each_release_without_revisions, for_each
+from tests.upgrade.releases import RELEASE_0_4, WITHOUT_ENCRYPTION, each_release_without_revisions, for_each
 from tests.upgrade.stored_data import HTTP_PORT, serving, started
 
 
@@ -66,3 +67,39 @@ def test_a_release_ends_if_it_gets_the_options(release, options):
     command = [*release.replica_program(), "--log=memory:", "--host=127.0.0.1", *options]
     ended = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
     assert (ended.returncode, "unrecognized arguments" in ended.stderr) == (2, True)
+
+
+@each_release_without_revisions
+def test_the_first_release_may_serve_an_empty_store_and_its_writes_count_as_forged(release, kafka_cluster, options):
+    with kafka_cluster.new_topic("encrypted") as topic:
+        log = f"kafka://{kafka_cluster.bootstrap_servers}/{topic}"
+        with serving(log, "Leaderless", options=options) as today:
+            assert today.put(b"colour", b"blue").status == 204
+            with serving(log, "Leaderless", release.replica_program()) as old:
+                assert (old.get(b"colour").status, old.put(b"colour", b"red").status) == (404, 204)
+            assert today.get(b"colour", consistency="linearizable").body == b"blue"
+
+
+@for_each([RELEASE_0_4])
+def test_a_repeat_under_an_endorsed_key_opens_after_a_rollback(release, kafka_cluster, tmp_path):
+    folder, value = write_keys(tmp_path, "first", "second"), b"x" * 3000  # the record is found by its size
+    first, second = ((f"--encryption-keys-dir={folder}", f"--encryption-key={name}") for name in ("first", "second"))
+    with kafka_cluster.new_topic("encrypted") as topic:
+        log = f"kafka://{kafka_cluster.bootstrap_servers}/{topic}"
+
+        def list_copies():
+            return [entry for entry in kafka_cluster.read(topic) if len(entry.value or b"") > len(value)]
+
+        with serving(log, "Leader", release.replica_program(), options=first) as old:
+            etag = old.put(b"price", value).headers["etag"]
+        with serving(log, "Leader", options=second):
+            kafka_cluster.produce(topic, [Entry(list_copies()[0].key, None)])
+            wait_until(lambda: len(list_copies()) == 2, what="the repeat", timeout_seconds=60)
+        original = list_copies()[0]
+        kept = [entry for entry in kafka_cluster.read(topic) if entry != original]
+    with kafka_cluster.new_topic("compacted") as topic:
+        kafka_cluster.produce(topic, kept)
+        log = f"kafka://{kafka_cluster.bootstrap_servers}/{topic}"
+        with serving(log, "ReadOnly", release.replica_program(), options=second) as old:
+            reply = old.get(b"price")
+            assert (reply.body, reply.headers["etag"]) == (value, etag)
