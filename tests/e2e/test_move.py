@@ -32,7 +32,7 @@ from tests.support.cluster.backups import await_reason
 from tests.support.cluster.breakage import Fault
 from tests.support.cluster.kubectl import Pod, condition_of
 from tests.support.cluster.store import Store
-from tests.support.log.encrypted import build_key, forge_record
+from tests.support.log.encrypted import build_key, find_name, forge_record
 from tests.support.log.kafka import KafkaCluster
 from tests.support.log.secured_kafka import LEADER_RIGHT, LEAST_RIGHTS, SecuredKafka
 from tests.support.waiting import wait_until
@@ -125,11 +125,11 @@ def test_one_commit_retires_a_leaked_key(store: Store, flux: Flux, kafka_cluster
         store.cluster.apply_secret("topic-keys", entries, namespace=store.namespace)
         flux.commit(etcd={"enabled": True}, encryption={"secretName": "topic-keys", "key": names[-1]}, **spec)
 
-    def list_records_of_price() -> list[Entry]:  # they are found by their size
-        return [entry for entry in kafka_cluster.read(topic) if len(entry.value or b"") > len(price)]
+    def count_records_of_price() -> int:
+        return sum(entry.key == name for entry in kafka_cluster.read(topic))
 
     commit(("leaked",))
-    keys, leaving, price = fill(store, 1000), read_bound_topic(store)["id"], b"1" * 3000
+    keys, leaving, price = fill(store, 1000), read_bound_topic(store)["id"], b"100"
     with missing_no_read(store), running_clients(store, tmp_path) as clients:
         commit(secret, topic={"moveFrom": leaving})
         await_step(store, Step.DONE, leaving=leaving)
@@ -137,9 +137,9 @@ def test_one_commit_retires_a_leaked_key(store: Store, flux: Flux, kafka_cluster
         topic, pods = read_bound_topic(store)["name"], store.await_pods(3)
         with store.clients(pods) as replicas:
             etag = replicas[0].put(b"price", price).headers["etag"]
-            (real,) = list_records_of_price()
-            kafka_cluster.produce(topic, [forge_record("leaked", real.key, Entry(b"price", b"0", b"1"))])
-            wait_until(lambda: len(list_records_of_price()) == 2, what="the repeat", timeout_seconds=MOVE_SECONDS)
+            name = find_name(kafka_cluster.read(topic)[0], tmp_path, b"price")
+            kafka_cluster.produce(topic, [forge_record("leaked", name, Entry(b"price", b"0", b"1"))])
+            wait_until(lambda: count_records_of_price() == 3, what="the repeat", timeout_seconds=MOVE_SECONDS)
             replies = [replica.get(b"price", consistency="linearizable") for replica in replicas]
             assert {(reply.body, reply.headers["etag"]) for reply in replies} == {(price, etag)}
         await_reason(store, "TopicReady", "ForgedRecords")

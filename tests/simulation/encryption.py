@@ -76,7 +76,7 @@ class Encryption:
         if is_announcement and scene.settings.has_leader and BATCH_HEADER_KEY not in keys:
             scene.breach(f"a replica announces a key outside of a leader's batch, below offset {stored.position}")
         keyrings = [each.app.replica.log.keyring for each in scene.replicas if each.is_ready]
-        scene.reach(Rare.MISSING_KEY, when=any(keyring.missing for keyring in keyrings))
+        scene.reach(Rare.MISSING_KEY, when=any(keyring.missing_problem for keyring in keyrings))
         if not records or not getattr(decode_control_record(*records[0][1:3]), "repeats", False):
             return records
         scene.reach(Rare.REPEATED_KEY)

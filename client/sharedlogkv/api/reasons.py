@@ -128,8 +128,8 @@ class Reason(StrEnum):
         advice="Stop what deletes the oldest records, usually [a change of `cleanup.policy`](#settingsreverted). "
                "Accept the loss only if no pod has the keys.")
     LOG_DAMAGED = Row("LogDamaged", Kind.STALL, Mark.LOSS | Mark.LACKS_KEYS, rank=30, table=Table.LOSSES,
-        advice="Records are missing. Bring back the current disk, or let a broker with an intact copy lead. Accept the "
-               "loss only if no pod has the keys.")
+        advice="Records are missing. Bring back the current disk, or let a broker with an intact copy lead. With "
+               "`ForgedRecords`, neither helps. Accept the loss only if no pod has the keys.")
     ENCRYPTION_KEY_MISSING = Row("EncryptionKeyMissing", Kind.STALL, Mark.LOSS, rank=40, table=Table.LOSSES,
         advice="Put the key into the Secret. If it is lost, name a new key, and rescue the store.")
     RECORD_DISPLACED = Row("RecordDisplaced", Kind.STALL, Mark.LOSS, rank=45, table=Table.LOSSES,
@@ -142,7 +142,8 @@ class Reason(StrEnum):
         advice="[Another program](topic-format.md#foreign-records) may have overwritten conditional writes. Remove its "
                "Write ACL. Restart the replicas to clear the reason.", command="kubectl slkv restart {name} {options}")
     FORGED_RECORDS = Row("ForgedRecords", Kind.LOG, rank=140, table=Table.RISKS,
-        advice="Remove other programs' Write ACLs. The replicas' logs have the offsets. A restart clears the reason.")
+        advice="Remove other programs' Write ACLs. The replicas' logs have the offsets. Without `LastCopy`, restart "
+               "them to clear the reason.")
     NEW_TOPIC_NEEDED = Row("NewTopicNeeded", Kind.RISK, table=Table.RISKS,
         advice="A [move](moving.md#move-to-another-topic) applies `spec.encryption`.", command=RESCUE)
     SETTINGS_REVERTED = Row("SettingsReverted", Kind.RISK, Mark.USABLE, table=Table.RISKS,
@@ -316,7 +317,7 @@ class Reason(StrEnum):
 
     # The resource and its children.
     ENCRYPTION_KEY_PENDING = Row("EncryptionKeyPending", Kind.CHANGE, rank=245, table=Table.RESOURCE,
-        advice="Wait for the pods.", command=_PODS)
+        advice="Wait until all pods have the new key.", command=_PODS)
     TOPIC_ENCRYPTED = Row("TopicEncrypted", Kind.STALL, table=Table.RESOURCE,
         advice="Set `spec.encryption`.", command=EDIT)
     TOPIC_NOT_ENCRYPTED = Row("TopicNotEncrypted", Kind.STALL, table=Table.RESOURCE,
@@ -369,7 +370,7 @@ class Reason(StrEnum):
         advice="Delete or rename the object in the message, or give the store another name.")
     ENCRYPTION_REMOVED = Row("EncryptionRemoved", Kind.RISK, table=Table.RESOURCE,
         advice="If this is a mistake, set `spec.encryption`, [move](moving.md#move-to-another-topic) again, and delete "
-        "the plain topic.")
+        "the plain topic. Otherwise the condition stays, and does no harm.")
     DEPRECATED_FIELDS = Row("DeprecatedFields", Kind.RISK, table=Table.RESOURCE,
         advice="Replace the fields as the message says.", command=EDIT)
     RELEASE_MISMATCH = Row("ReleaseMismatch", Kind.RISK, table=Table.RESOURCE,

@@ -234,7 +234,7 @@ class BatchHeader:
             which the leader had read the log. Otherwise 0.
         checkpoint_epoch: the leader's epoch if any lease has a checkpoint (`core/lease/checkpoint_epoch.py`). Otherwise
             0.
-        repeats: True if the batch writes keys again with their old revisions (`log/forgeries.py`). It changes no key.
+        repeats: True if the batch writes keys again with their old revisions (`log/displacements.py`).
         digest: the leader's state before the batch (`core/digests.py`). Most batches under load have none. It
             says nothing about the batch itself, so `==` ignores it.
     """

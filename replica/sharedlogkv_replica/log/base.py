@@ -35,8 +35,8 @@ from sharedlogkv_replica.core.records import START, Batch, Entry, LogRecord, Off
 from sharedlogkv_replica.errors import LogTruncated, LogUnavailable, RecordTooLarge, ReplicaError
 from sharedlogkv_replica.log.continuity import Continuity
 from sharedlogkv_replica.log.counters import FAILURES, LogCounters, outcome_of
+from sharedlogkv_replica.log.displacements import Displacements
 from sharedlogkv_replica.log.fenced_writer import FencedWriter
-from sharedlogkv_replica.log.forgeries import Forgeries
 from sharedlogkv_replica.log.keyring import Keyring
 from sharedlogkv_replica.log.own_batches import OwnBatches
 from sharedlogkv_replica.log.standby_pace import StandbyPace
@@ -118,7 +118,7 @@ class SharedLog(ABC):
         own_batches: the batches that a leader applies by itself. `read` may yield them a little later.
         standby_pace: tells when `read` may yield any records a little later.
         keyring: the keys of an encrypted log; None for a plain one.
-        forgeries: the records that `read` has left out of an encrypted log.
+        displacements: the displaced names among the records that `read` has yielded.
     """
 
     def __init__(self, name: str, *, expected_id: str | None, query_timeout_seconds: float | None) -> None:
@@ -127,7 +127,7 @@ class SharedLog(ABC):
         self.own_batches = OwnBatches()
         self.standby_pace = StandbyPace()
         self.keyring: Keyring | None = None
-        self.forgeries = Forgeries()
+        self.displacements = Displacements()
         self._continuity = Continuity(name, expected_id=expected_id)
         self._query_timeout_seconds = query_timeout_seconds
         self._closed = False

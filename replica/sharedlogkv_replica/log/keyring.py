@@ -1,9 +1,11 @@
 """The keys of an encrypted log. The log names the valid keys, and a folder only supplies their bytes.
 
-A loaded key stays in memory when its file is removed. So the replica keeps working, and can still be saved.
+| a key is | if |
+|---|---|
+| *loaded* | its file was read. It stays in memory when the file is removed, so the replica can still be saved. |
+| *valid*, and so *needed* | it is the log's first key, or that key has announced it. This is never undone. |
 
-The log needs a key forever after its announcement. So a key is only announced while the folder has it and all valid
-keys. Until then, new records use the newest valid key.
+A replica announces a key only while its folder has this key and every valid key. Until then, it uses a valid one.
 """
 
 import logging
@@ -98,8 +100,8 @@ class Keyring:
             return key
         return next((self.loaded[key_id] for key_id in reversed(self.needed) if key_id in self.loaded), None)
 
-    def list_unretired(self) -> list[KeyLabel]:
-        """Return the loaded keys, except for those that the log has never named and the folder no longer has."""
+    def list_candidates(self) -> list[KeyLabel]:
+        """Return the keys that may begin a log that has lost its beginning: the valid ones, and the folder's."""
         return [key for key in self.loaded.values() if key.id in self.needed or key.id in self._ids_in_folder.values()]
 
     def get_secret(self, key: KeyLabel) -> bytes:
@@ -107,7 +109,7 @@ class Keyring:
         return self._secrets[key.id]
 
     def require_current(self) -> KeyLabel:
-        """Return the key for new records. Raises `EncryptionKeyMissing`."""
+        """Return the key for new records, once it is announced. Raises `EncryptionKeyMissing`."""
         current = self._choose_current()
         if current is None:
             raise EncryptionKeyMissing(
@@ -117,20 +119,20 @@ class Keyring:
         return current
 
     def require(self, *keys: KeyLabel) -> None:
-        """Note that the log has announced `keys`. Raises `EncryptionKeyMissing` unless all needed keys are loaded."""
+        """Note that `keys` are valid. Raises `EncryptionKeyMissing` unless all needed keys are loaded."""
         for key in keys:
             self.needed.setdefault(key.id, key)
-        if self.missing:
-            raise EncryptionKeyMissing(self.missing)
+        if self.missing_problem:
+            raise EncryptionKeyMissing(self.missing_problem)
 
     @property
-    def missing(self) -> str:
+    def missing_problem(self) -> str:
         """The needed keys that are not loaded, and the remedy; empty if the replica can read the log."""
         missing = [key for key in self.needed.values() if key.id not in self.loaded]
         return f"{self._describe_missing(missing)}; add the original key under any name" if missing else ""
 
     @property
-    def delay(self) -> str:
+    def delay_problem(self) -> str:
         """The reason why a changed key is not used yet; empty unless it waits for `SPREAD_SECONDS`."""
         key = self._configured
         if key is None or key.id in self.needed or clock.monotonic() >= self._spread_at:
@@ -150,7 +152,7 @@ class Keyring:
                 f"{self._describe_missing(removed)}; this replica has it in memory, but a new one could not start; "
                 "restart no replica, and put the key back, or run `kubectl slkv rescue` with a new key"
             )
-        return self.missing
+        return self.missing_problem
 
     def describe(self) -> KeysStatus:
         """Return the `encryption` object of the `/status` document. Needed keys after the first one are sorted."""

@@ -111,6 +111,7 @@ class Replica:
 
         self.ownership = OwnershipTracker(settings.owner, is_checked=not is_read_only)
         self.state = AppliedState(self.ownership, meter, plan, self.budget, settings.first_offset)
+        self.state.displacements = log.displacements
         self.store: Store = self.state.store
         self.history = self.state.recorder.history
         self.past_views = self.state.recorder.past_views
@@ -125,7 +126,6 @@ class Replica:
             owner=settings.owner,
             find_beginning=lambda: self.log_monitor.replay_beginning,
             lag_seconds=lambda: self.follower.lag_seconds(clock.unix_ms()),
-            forgeries=log.forgeries,
         )
         self.take_over = TakeOver(self.follower, self.write_mode, require_ready=self.require_ready)
         self.load_shedder = LoadShedder(self.follower, limit_seconds=settings.shed_at_lag_seconds)
@@ -193,8 +193,8 @@ class Replica:
         readiness, reason = self.state.readiness, self.follower.open_transaction.reason or self.log.read_problem
         if self._is_stopping and readiness.ready:
             return _STOPPING
-        if readiness.ready and self.follower.missing_key and self.write_mode is not WriteMode.READ_ONLY:
-            return Readiness(True, Reason.ENCRYPTION_KEY_MISSING, self.follower.missing_key)
+        if readiness.ready and self.follower.key_problem and self.write_mode is not WriteMode.READ_ONLY:
+            return Readiness(True, Reason.ENCRYPTION_KEY_MISSING, self.follower.key_problem)
         return replace(readiness, message=f"{readiness.message}; {reason}") if reason else readiness
 
     @property
@@ -211,7 +211,7 @@ class Replica:
 
     def explain(self, error: ReplicaError) -> ReplicaError:
         """Return the error of a request that has waited. If something holds up the log, the error names it."""
-        reason = self.follower.missing_key or self.follower.open_transaction.reason
+        reason = self.follower.key_problem or self.follower.open_transaction.reason
         if reason and isinstance(error, (LogUnavailable, NoLeader, WaitTimeout)):
             return type(error)(f"{error}; {reason}")
         return error
@@ -358,8 +358,8 @@ class Replica:
         """
         self.state.require_not_left()
         self.state.require_attached()
-        if self.follower.missing_key:
-            raise EncryptionKeyMissing(self.follower.missing_key)
+        if self.follower.key_problem:
+            raise EncryptionKeyMissing(self.follower.key_problem)
         try:
             return await self.write_path.read_index(timeout_seconds)
         except TimeoutError:

@@ -87,7 +87,7 @@ def describe_map(replica: Replica) -> MapStatus:
     """Return the `map` object of the `/status` document."""
     verdict, keyring = replica.state.verdict, replica.log.keyring
     is_last_copy = verdict.is_last_copy or (keyring is not None and keyring.has_last_copy)
-    is_last_copy = is_last_copy or replica.log.forgeries.has_last_copy
+    is_last_copy = is_last_copy or replica.log.displacements.has_last_copy
     return MapStatus(last_copy=is_last_copy, complete=verdict.is_complete, detached=not replica.state.follows_log)
 
 

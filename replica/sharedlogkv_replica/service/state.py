@@ -31,7 +31,7 @@ class StoreState:
 
     @property
     def is_serving(self) -> bool:
-        """True while the replica is ready, and was not told to stop."""
+        """True while the replica is ready, has all keys of the log, and was not told to stop."""
         return self._replica.readiness.reason is Reason.SERVING and not self._applied.is_restoring
 
     @property

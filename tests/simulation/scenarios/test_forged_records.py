@@ -5,7 +5,7 @@ import json
 
 from sharedlogkv_replica.core.keys import ENCRYPTED_PREFIX
 from sharedlogkv_replica.core.records import Entry
-from sharedlogkv_replica.log import forgeries
+from sharedlogkv_replica.log import displacements
 from sharedlogkv_replica.log.encrypted.preamble import GUARDS
 from tests.chaos.replicas import ETCD_PORT
 from tests.integration.http.watch_stream import changes_of, open_watch
@@ -257,10 +257,10 @@ async def test_without_such_a_digest_old_noise_stops_no_start_and_a_person_ends_
 @quick
 async def test_more_names_than_a_replica_remembers_make_it_the_last_copy(store):
     (leader,) = await start_with_lock(store, 1)
-    limit, forgeries.NAMES_LIMIT = forgeries.NAMES_LIMIT, 2
+    limit, displacements.NAMES_LIMIT = displacements.NAMES_LIMIT, 2
     try:
         delete_all_names(store)
         await asyncio.sleep(5)
     finally:
-        forgeries.NAMES_LIMIT = limit
+        displacements.NAMES_LIMIT = limit
     assert ((await leader.status())["map"]["lastCopy"], (await leader.warnings())[0]) == (True, "RecordDisplaced")

@@ -9,7 +9,7 @@ import msgspec
 from sharedlogkv.inputs.topic_keys import derive, derive_key_id
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.log.encrypted.log import EncryptedLog
-from sharedlogkv_replica.log.encrypted.preamble import GUARDS, choose_naming
+from sharedlogkv_replica.log.encrypted.preamble import GUARDS, choose_naming, parse_naming
 from sharedlogkv_replica.log.encrypted.record_cipher import CIPHER_PURPOSE, Encrypter
 from sharedlogkv_replica.log.encrypted.xaes import IV_BYTES, SALT_BYTES, derive_gcm
 from sharedlogkv_replica.log.keyring import Keyring
@@ -28,6 +28,14 @@ def write_keys(folder: Path, *names: str) -> Path:
     for name in names:
         (folder / name).write_bytes(base64.b64encode(build_key(name)) + b"\n")
     return folder
+
+
+def find_name(first_record: Entry, folder: Path, key: bytes) -> bytes:
+    """Return the name of `key` in the log that begins with this record. Its first key is a test key."""
+    naming = parse_naming(first_record.value)
+    keyring = Keyring(write_keys(folder / "keys", naming.first_key.name), "")
+    keyring.load()
+    return Encrypter(keyring, naming, naming.first_key).hide_name(key)
 
 
 def forge_record(key_name: str, name: bytes, entry: Entry, *, salt: bytes = bytes(SALT_BYTES)) -> Entry:

@@ -178,12 +178,16 @@ def test_a_plan_for_another_kafka_is_not_carried_out(store):
     assert (store.run(NEXT), store.patches) == ("4 the store has changed since the plan; repeat this", [])
 
 
-@pytest.mark.parametrize("is_decrypted", [False, True])
-def test_the_result_warns_if_a_plain_topic_has_replaced_an_encrypted_one(store, capfd, is_decrypted):
+@pytest.mark.parametrize("decrypted", ["never", "earlier", "now"])
+def test_the_result_warns_if_a_plain_topic_has_replaced_an_encrypted_one(store, capfd, decrypted):
+    is_decrypted = decrypted == "now"
+    if decrypted == "earlier":
+        store.resource["status"]["decrypted"] = True
+
     def report_end():
         store.report_move("Done")
         seen = {"observedGeneration": store.resource["metadata"]["generation"]}
-        if is_decrypted:
+        if decrypted != "never":
             store.resource["status"]["conditions"].append({"type": "Decrypted", "status": "True", **seen})
 
     assert store.run(NEXT, steps=[report_end] * 2) == "0"

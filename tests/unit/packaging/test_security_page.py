@@ -16,14 +16,14 @@ BACKUPS = "tests/integration/backup/test_encryption.py"
 TESTS = {
     "Whole records are encrypted": [(FORMAT, "tink_reads_and_writes_records")],
     "Only keys that the topic has announced": [(FORGED, "a_retired_key_forges_nothing")],
-    "A forged record is reported": [(FORGED, "noise_is_reported"), (FORMAT, "a_changed_moved_or_foreign_record")],
+    "A forged record is logged": [(FORGED, "noise_is_reported"), (FORMAT, "a_changed_moved_or_foreign_record")],
     "If compaction would replace": [(FORGED, "the_leader_repeats_a_displaced_key")],
     "Without a leader, replicas keep": [(FORGED, "without_a_leader_the_replicas_keep_the_last_copy")],
     "A reader sees the sizes": [(RISKS, "a_reader_sees_sizes")],
     "A writer can delete records": [(RISKS, "a_writer_can_delete_records_and_stop_the_store")],
     "A writer can repeat old records": [(RISKS, "a_repeated_record_brings_back")],
     "That can bring back": [(RISKS, "a_repeated_record_brings_back"), (RISKS, "no_repeated_record_opens")],
-    "A record from a copy": [(OPENING, "a_record_of_a_copy_counts_in_the_original")],
+    "A writer can insert records from a copy": [(OPENING, "a_record_of_a_copy_counts_in_the_original")],
     "A stolen key": [
         (RISKS, "a_stolen_key_still_forges"),
         ("tests/e2e/test_move.py", "one_commit_retires_a_leaked_key"),

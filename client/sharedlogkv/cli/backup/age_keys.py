@@ -24,7 +24,7 @@ _SECRET_LIMIT_BYTES: Final = 1 << 20
 _PRIVATE_KEY: Final = re.compile("AGE-SECRET-KEY-(PQ-)?1[0-9A-Z]{20}|PRIVATE KEY-----", re.IGNORECASE)
 _OTHER_KIND: Final = re.compile(r"ssh-|-----BEGIN|age1[a-z]{2,12}1|AGE-PLUGIN-|AGE-SECRET-KEY-PQ-")
 _OTHER_IDENTITY: Final = re.compile(
-    r"(?:AGE-PLUGIN-|AGE-SECRET-KEY-PQ-)\S*|\b(?:ssh|ecdsa)-\S+ AAAA[^\r\n]*|-----BEGIN (?s:.*?)-----END [^-]*-----"
+    r"(?:AGE-PLUGIN-|AGE-SECRET-KEY-PQ-)[^\s,]*|\b(?:ssh|ecdsa)-\S+ AAAA[^\r\n]*|-----BEGIN (?s:.*?)-----END [^-]*-----"
 )
 _REMARK: Final = re.compile("#.*|public key:", re.IGNORECASE)  # `age-keygen` prints the latter
 _WORD: Final = re.compile(r"""[^\s,"'\ufeff]+""")

@@ -30,9 +30,11 @@ async def migrate(store_connection: Connection, arguments: MigrationArguments) -
     ):
         await _require_store(store)
         source, target = (etcd, StoreTarget(store)) if arguments.command == "import-etcd" else (store, EtcdTarget(etcd))
-        summary = await copy_all(source, target)
-    if source.is_encrypted and not target.gateway.is_encrypted:
-        plain_data.warn_of_copy("the source", target.gateway.name)
+        try:
+            summary = await copy_all(source, target)
+        finally:  # an interrupted copy leaves data too
+            if source.is_encrypted and not target.gateway.is_encrypted:
+                plain_data.warn_of_copy("the source", target.gateway.name)
     if arguments.etcd_user is not None and not etcd.has_logged_in:
         streams.warn_unused("--etcd-user", "etcd has not asked for a login")
     _show(arguments, summary, source.name, target.gateway.name)

@@ -280,7 +280,7 @@ class PastScan:
             return
         is_numbered = is_numbered and not (self._is_rewrite and self.position <= self._batch_end)
         predecessor = self._predecessors.add(key, rev, deletes=value is None, is_numbered=is_numbered)
-        self._check_predecessor(Predecessor.MISSING if is_repeat else predecessor)
+        self._check_predecessor(Predecessor.MISSING if is_repeat else predecessor)  # its original is gone
         if self._point is None and self._admit(change):
             step.changes.append(change)
             if lease_id := lease_of(rev):

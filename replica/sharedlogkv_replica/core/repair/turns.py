@@ -97,14 +97,19 @@ class Turns:
         self._observe(situation)
         record = self._choose_record(situation)
         is_renewal_due = isinstance(record, DifferenceReport) and situation.now - self._sent_at >= RENEW_SECONDS
-        if record != self._sent or self._sent_offset is None or is_renewal_due or self._is_asked(situation.now):
+        if (
+            record != self._sent
+            or self._sent_offset is None
+            or is_renewal_due
+            or self._must_repeat_report(situation.now)
+        ):
             return record
         if situation.is_leader:
             abandoned = self._reports.find_abandoned(situation.now)
             return None if abandoned is None else DifferenceEnd(abandoned)
         return DropMap() if self._dropped_map is None and self._has_turn(situation) else None
 
-    def _is_asked(self, now: float) -> bool:
+    def _must_repeat_report(self, now: float) -> bool:
         """Return whether a replica has reported `LACKS` after our `KEEPS`. The log may have lost our report."""
         if not isinstance(self._sent, DifferenceReport) or self._sent.stage is not RepairStage.KEEPS:
             return False

@@ -201,7 +201,8 @@ class Store:
                 old = data.pop(key) if value is None else data.put(key, rev, value, packed)
             else:  # the loader hashes only the entries that remain
                 old = loader.pop(key) if value is None else loader.put(key, rev, value, packed)
-            if old is not None and old[0] == rev and old[1] == value:  # a repeat; the history may share the old object
+            if old is not None and old[0] == rev and old[1] == value:
+                # A repeat. Keep the old object, because snapshots rely on the map sharing it with the history.
                 value = old[1]  # noqa: PLW2901 # for the event too
                 (data if loader is None else loader).put(key, rev, value, packed)
             if has_sums:

@@ -348,8 +348,8 @@ class BatchPlanner:
         self._assert_dense_revisions()
         requests = tuple(self._requests.values())
         epoch = self._timers.checkpoint_epoch if self._timers is not None and self._has_checkpoints else 0
-        records, below = len(self.entries), self._rewrites_below
-        return BatchHeader(term, batch, records, self.revision, requests, standbys, below, epoch, None, self._repeats)
+        count, below, repeats = len(self.entries), self._rewrites_below, self._repeats
+        return BatchHeader(term, batch, count, self.revision, requests, standbys, below, epoch, repeats=repeats)
 
     def _assert_dense_revisions(self) -> None:
         """Assert that the records continue the map's revision, and end at the batch's.

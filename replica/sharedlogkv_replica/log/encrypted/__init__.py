@@ -7,6 +7,6 @@
 | `record_cipher` | the format of a record; the treatment of forged records |
 | `xaes` | the cipher |
 
-`log/keyring.py` has the keys, and `log/forgeries.py` the forged records that were read. They stand outside of this
-package, so that a plain store does not load `cryptography`.
+`log/keyring.py` has the keys, and `log/displacements.py` the names that forged records displace. They stand outside
+of this package, so that a plain store does not load `cryptography`.
 """

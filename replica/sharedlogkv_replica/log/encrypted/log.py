@@ -8,11 +8,11 @@
 | a preamble | takes its naming |
 | a plain one | raises `TopicNotEncrypted` |
 
-If the log lacks earlier offsets, this record may be noise. Then `open` infers the naming from the first authentic
-record, and the next batch repeats the preamble's guards. The table only applies if no record is authentic.
+If offsets are missing before that record, a forger may have written it. `open` then infers the naming from the first
+authentic record, and uses the table only if there is none. The next batch repeats the preamble's guards.
 
-A key is announced in front of a leader's batch. Without a leader, each writer announces its own key. So a replica that
-never becomes Ready writes nothing. If the log has lost the announcement of a key in use, it is repeated.
+A key is announced in front of a leader's batch, or without a leader in front of any batch. If the log has lost the
+announcement of a key in use, it is repeated in the same way.
 """
 
 import asyncio
@@ -36,6 +36,7 @@ from sharedlogkv_replica.errors import (
 )
 from sharedlogkv_replica.log.base import LogDescription, SharedLog, batch_bound_bytes
 from sharedlogkv_replica.log.counters import LogCounters
+from sharedlogkv_replica.log.displacements import Displacements
 from sharedlogkv_replica.log.encrypted.preamble import (
     GUARDS,
     Naming,
@@ -53,21 +54,21 @@ from sharedlogkv_replica.log.encrypted.record_cipher import (
     infer_naming,
 )
 from sharedlogkv_replica.log.fenced_writer import AppendBatch, Appended, FencedWriter
-from sharedlogkv_replica.log.forgeries import Forgeries
 from sharedlogkv_replica.log.keyring import KeyLabel, Keyring
 
 PREAMBLE_SECONDS: Final = 30.0
 """Time to find or to append the preamble. It is enough for new connections over a slow link."""
 NOISE_LIMIT_RECORDS: Final = 10_000
-"""A log is plain if it has so many plain records before any authentic one. This spares a scan of a large plain log."""
+"""The search for an authentic record ends after this many plain ones, so that it does not read a whole plain log."""
 
 
 class _Ciphers:
     """The ciphers of a log from one `open` to the next. Raises `EncryptionKeyMissing`."""
 
-    def __init__(self, keyring: Keyring, naming: Naming) -> None:
+    def __init__(self, keyring: Keyring, naming: Naming, *, has_guards: bool) -> None:
         self._keyring = keyring
         self.decrypter = Decrypter(keyring, naming.tag)
+        self.decrypter.has_guards = has_guards
         self.adopt(naming)
 
     def adopt(self, naming: Naming) -> None:
@@ -80,11 +81,12 @@ class _Ciphers:
         self.decrypter.announced.clear()
         self.decrypter.announced[self._key.id] = self._key
 
-    def encrypt(self, entries: Sequence[Entry], *, limit_bytes: int) -> tuple[Sequence[Entry], list[KeyLabel]]:
+    def encrypt(self, entries: Sequence[Entry], *, room_bytes: int | None) -> tuple[Sequence[Entry], list[KeyLabel]]:
         """Return the batch to append, and the keys that it announces.
 
-        Guards and announcements that the log may lack come first, if the batch then has at most `limit_bytes`.
-        A lone barrier stays plain. It has no secret, and a log may acknowledge the barrier of a fence unwritten.
+        Guards and announcements that the log may lack come first, if the batch then fits `room_bytes`. With None, the
+        writer may not add them. A lone barrier stays plain. It has no secret, and a log may acknowledge the barrier of
+        a fence unwritten.
         """
         if len(entries) == 1 and entries[0].key == BARRIER_KEY:
             return entries, []
@@ -92,10 +94,10 @@ class _Ciphers:
         keys = {**decrypter.used_keys, current.id: current}
         new_keys = [key for key in keys.values() if key.id not in decrypter.announced]
         guards = () if decrypter.has_guards else GUARDS
-        if limit_bytes and (new_keys or guards):
+        if room_bytes is not None and (new_keys or guards):
             batch = [*guards, *self._encrypt(current, [*map(build_announcement, new_keys), *entries])]
-            if batch_bound_bytes(batch) <= limit_bytes:
-                self._keyring.require(*new_keys)
+            if batch_bound_bytes(batch) <= room_bytes:
+                self._keyring.require(*new_keys)  # already now, because the append may end in doubt
                 return batch, new_keys
         if current.id not in decrypter.announced:
             current = [key for key in decrypter.announced.values() if key.id in self._keyring.loaded][-1]
@@ -154,50 +156,63 @@ class EncryptedLog(SharedLog):
         beginning = await self._inner.beginning()
         if beginning >= end:
             return None
-        first: LogRecord | None = None  # apart from neutral ones
-        gapless_end: int = beginning
-        has_encrypted, plain_records = False, 0
+        async with aclosing(self._scan_records(end)) as records:
+            expected_offset: int = beginning
+            async for first in records:
+                if not _is_neutral(first):
+                    break
+                expected_offset += 1
+            else:
+                return None
+            is_proved = first[0] == expected_offset and (beginning == START or self._may_begin_emptied_log(first))
+            if (not is_proved or _is_encrypted(first)) and (ciphers := await self._infer_ciphers(first, records)):
+                return ciphers
+        if (naming := _parse_naming(first)) is None:
+            raise TopicNotEncrypted(
+                "the replica has encryption keys, but the topic is plain; start it without the keys, and move the "
+                "store to a new topic with `kubectl slkv rescue`, or with a backup"
+            )
+        return _Ciphers(self.keyring, naming, has_guards=True)
+
+    async def _scan_records(self, end: Position) -> AsyncGenerator[LogRecord, None]:
         async with aclosing(self._inner.scan()) as batches:
             async for batch in batches:
                 for record in batch.records:
-                    offset, key, value, header = record
-                    if key is not None and key.startswith(ENCRYPTED_PREFIX):
-                        has_encrypted = True
-                        if found := infer_naming(self.keyring, key, header if value is None else value):
-                            self.keyring.require(found[0].first_key, found[1])
-                            return _Ciphers(self.keyring, found[0])
-                    else:
-                        plain_records += key != BARRIER_KEY
-                    if first is None and not _is_neutral(record):
-                        first = record
-                        if offset == gapless_end and (beginning == START or self._names_unretired_key(record)):
-                            return self._examine(record, has_encrypted=has_encrypted)
-                    gapless_end += offset == gapless_end
-                if batch.position >= end or plain_records >= NOISE_LIMIT_RECORDS:
-                    return None if first is None else self._examine(first, has_encrypted=has_encrypted)
+                    yield record
+                if batch.position >= end:
+                    return
         raise LogUnavailable("the log was closed")
 
-    def _names_unretired_key(self, record: LogRecord) -> bool:
-        """Return whether a replica may have written `record` to a log that had lost all records."""
+    def _may_begin_emptied_log(self, record: LogRecord) -> bool:
+        """Return whether `record` is a preamble that a replica may have written after the log had lost all records."""
         with suppress(LogRefused):
-            naming = _parse_first_record(record)
-            return naming is not None and naming.first_key.id in {key.id for key in self.keyring.list_unretired()}
+            naming = _parse_naming(record)
+            return naming is not None and naming.first_key.id in {key.id for key in self.keyring.list_candidates()}
         return False
 
-    def _examine(self, first: LogRecord, *, has_encrypted: bool) -> _Ciphers:
-        """Return the ciphers for a log that begins with `first`."""
-        if (naming := _parse_first_record(first)) is not None:
-            ciphers = _Ciphers(self.keyring, naming)
-            ciphers.decrypter.has_guards = True
-            return ciphers
-        if has_encrypted:
+    async def _infer_ciphers(self, first: LogRecord, rest: AsyncIterator[LogRecord]) -> _Ciphers | None:
+        """Return the ciphers of the first authentic record; None if `first` must decide.
+
+        Raises:
+            EncryptionKeyMissing: the log has encrypted records, but neither an authentic one nor a preamble.
+        """
+        record: LogRecord | None = first
+        has_encrypted, plain_records = False, 0
+        while record is not None and plain_records < NOISE_LIMIT_RECORDS:
+            if not _is_encrypted(record):
+                plain_records += record[1] != BARRIER_KEY
+            elif (found := infer_naming(self.keyring, record)) is not None:
+                naming, key = found
+                self.keyring.require(naming.first_key, key)
+                return _Ciphers(self.keyring, naming, has_guards=False)
+            else:
+                has_encrypted = True
+            record = await anext(rest, None)
+        if has_encrypted and _parse_naming(first) is None:
             raise EncryptionKeyMissing(
                 "the topic has lost its beginning, and no loaded key fits its records; add all earlier keys"
             )
-        raise TopicNotEncrypted(
-            "the replica has encryption keys, but the topic is plain; start it without the keys, and move the store to "
-            "a new topic with `kubectl slkv rescue`, or with a backup"
-        )
+        return None
 
     async def _append_preamble(self, log_id: str) -> None:
         if not self._writes:
@@ -219,21 +234,21 @@ class EncryptedLog(SharedLog):
 
     def read(self, start: Position) -> AsyncGenerator[Batch, None]:
         """See `SharedLog.read`. It also raises `EncryptionKeyMissing`."""
-        return self._decrypt(self._inner.read(start), self.counters, self.forgeries)
+        return self._decrypt(self._inner.read(start), self.counters, self.displacements)
 
     def scan(self, start: Position = START) -> AsyncGenerator[Batch, None]:
         """See `SharedLog.scan`."""
         return self._decrypt(self._inner.scan(start), LogCounters(), None)
 
     async def _decrypt(
-        self, batches: AsyncGenerator[Batch, None], counters: LogCounters, forgeries: Forgeries | None
+        self, batches: AsyncGenerator[Batch, None], counters: LogCounters, displacements: Displacements | None
     ) -> AsyncGenerator[Batch, None]:
         async with aclosing(batches):
             ciphers = self._require_ciphers()
             async for batch in batches:
                 if has_preamble(batch) and batch.records[0][0] > START:
                     await self._check_naming(ciphers)
-                yield ciphers.decrypter.decrypt(batch, counters, forgeries)
+                yield ciphers.decrypter.decrypt(batch, counters, displacements)
 
     async def _check_naming(self, ciphers: _Ciphers) -> None:
         """Follow a new replica that has found the log without any record, and has chosen another first key.
@@ -263,7 +278,7 @@ class EncryptedLog(SharedLog):
 
     async def _append_unfenced(self, entries: Sequence[Entry], deadline: float) -> Offset:
         ciphers = self._require_ciphers()
-        batch, new_keys = ciphers.encrypt(entries, limit_bytes=0 if self._has_leader else self._limit_bytes)
+        batch, new_keys = ciphers.encrypt(entries, room_bytes=None if self._has_leader else self._limit_bytes)
         async with self._appending:
             first = await self._inner.append(batch, timeout_seconds=deadline - asyncio.get_running_loop().time())
         return self._note_appended(ciphers, batch, first, new_keys, added_records=len(batch) - len(entries))
@@ -273,11 +288,11 @@ class EncryptedLog(SharedLog):
     ) -> Offset:
         """Note that the log has a batch of `_Ciphers.encrypt`. Return the offset of the caller's first entry."""
         if added_records:
-            ciphers.decrypter.has_guards |= added_records > len(new_keys)
+            ciphers.decrypter.has_guards |= batch[0] in GUARDS
             ciphers.decrypter.announced.update((key.id, key) for key in new_keys)
-        if self.forgeries.displaced:  # a leader plans its next batch before its reader has this one
+        if self.displacements.by_name:  # a leader plans its next batch before its reader has this one
             for offset, entry in enumerate(batch, first):
-                self.forgeries.note_authentic(entry.key, offset)
+                self.displacements.note_authentic(entry.key, offset)
         return Offset(first + added_records)
 
     def fenced_writer(self) -> FencedWriter:
@@ -290,8 +305,8 @@ class EncryptedLog(SharedLog):
         self, append_batch: AppendBatch, entries: Sequence[Entry], producer: ProducerIdentity, deadline: float
     ) -> Appended:
         ciphers = self._require_ciphers()
-        is_claim = self._has_leader and entries[0].key != BATCH_HEADER_KEY  # or a resignation
-        batch, new_keys = ciphers.encrypt(entries, limit_bytes=0 if is_claim else self._limit_bytes)
+        may_announce = not self._has_leader or entries[0].key == BATCH_HEADER_KEY  # a claim is no leader's batch
+        batch, new_keys = ciphers.encrypt(entries, room_bytes=self._limit_bytes if may_announce else None)
         first, time_ms = await append_batch(batch, producer, deadline)
         return self._note_appended(ciphers, batch, first, new_keys, added_records=len(batch) - len(entries)), time_ms
 
@@ -359,7 +374,11 @@ class EncryptedLog(SharedLog):
         return await self._inner.identify()
 
 
-def _parse_first_record(record: LogRecord) -> Naming | None:
+def _is_encrypted(record: LogRecord) -> bool:
+    return (record[1] or b"").startswith(ENCRYPTED_PREFIX)
+
+
+def _parse_naming(record: LogRecord) -> Naming | None:
     """Return the naming in the first record of a preamble; None for other records. Raises `LogRefused`."""
     _, key, value, _ = record
     return parse_naming(value) if key is not None and key.startswith(PREAMBLE_PREFIX) else None

@@ -24,7 +24,7 @@ Reading never removes a record, because a gap would look like compaction:
 | announcement of a key that is not loaded | `EncryptionKeyMissing` | |
 | plain barrier | a barrier | |
 | part of a preamble | a deletion of `PREAMBLE_PREFIX`, which has no effect | |
-| any other with the form of a name (`log/forgeries.py`) | a barrier | `forged_records` and `forged_replacements` |
+| any other with the form of a name (`log/displacements.py`) | a barrier | `forged_records` and `forged_replacements` |
 | any other | a barrier | `forged_records` |
 """
 
@@ -45,9 +45,9 @@ from sharedlogkv_replica.core.keys import ANNOUNCEMENT_PREFIX, ENCRYPTED_PREFIX,
 from sharedlogkv_replica.core.records import BARRIER_KEY, Batch, Entry, LogRecord, OriginList
 from sharedlogkv_replica.errors import LogUnavailable
 from sharedlogkv_replica.log.counters import LogCounters
+from sharedlogkv_replica.log.displacements import Displacements
 from sharedlogkv_replica.log.encrypted.preamble import GUARDS, TAG_BYTES, Naming, is_preamble
 from sharedlogkv_replica.log.encrypted.xaes import IV_BYTES, SALT_BYTES, derive_gcm
-from sharedlogkv_replica.log.forgeries import Forgeries
 from sharedlogkv_replica.log.keyring import KeyLabel, Keyring
 
 logger = logging.getLogger(__name__)
@@ -62,7 +62,7 @@ GROWTH_BYTES: Final = 104
 SALT_RECORDS: Final = 1 << 24
 CACHED_SALTS: Final = 256
 
-_ENDORSEMENT_BYTES: Final = 6  # Each guess takes a record. Salt and IV keep 144 random bits.
+_ENDORSEMENT_BYTES: Final = 6  # enough, because a forger must append a record for each guess
 _LOGGED_OFFSETS: Final = 100  # of one batch
 _GUARD_KEYS: Final = frozenset(guard.key for guard in GUARDS)
 _HASH_BYTES: Final = 16
@@ -83,7 +83,7 @@ def _build_key_prefix(key: KeyLabel) -> bytes:
 
 
 def _endorse(keyring: Keyring, naming: Naming, key: KeyLabel) -> bytes:
-    """Return the beginning of each salt of `key`."""
+    """Return the beginning of each salt of `key`. It is empty for the first key, so all its salts pass."""
     if key.id == naming.first_key.id:
         return b""
     purpose = ENDORSEMENT_PURPOSE + naming.tag + key.id.encode()
@@ -91,7 +91,7 @@ def _endorse(keyring: Keyring, naming: Naming, key: KeyLabel) -> bytes:
 
 
 def build_announcement(key: KeyLabel) -> Entry:
-    """Return the record which says that `key` is valid. Its random digits keep it in front of the key's first use."""
+    """Return the record which says that `key` is valid. Its name is random, so that compaction never replaces it."""
     return Entry(ANNOUNCEMENT_PREFIX + os.urandom(8).hex().encode(), msgspec.json.encode(key))
 
 
@@ -117,7 +117,7 @@ class Encrypter:
         self._left_records = self._salt_records
 
     def hide_name(self, key: bytes) -> bytes:
-        """Return the key in the log for a real key. A name stands for itself, so that the store can delete it."""
+        """Return the key in the log for a real key. A name is returned unchanged, so that a leader can delete it."""
         if key.startswith(self._name_prefix) and is_reserved(key):
             return key
         hashed = self._begin_hash()
@@ -148,7 +148,7 @@ class Decrypter:
     """Decrypts the records of the log with this tag.
 
     Attributes:
-        first_key: announces the other keys. With None, each key counts that is not retired.
+        first_key: announces the other keys. With None, all of `Keyring.list_candidates` count.
         announced: the keys that the log is known to announce in records, by id, the newest last.
         used_keys: the keys of all authentic records so far, by id. The log may have lost their announcements.
         has_guards: False if the log may lack a guard of its preamble.
@@ -166,15 +166,17 @@ class Decrypter:
         self.used_keys: Final[dict[str, KeyLabel]] = {}
         self.has_guards = False
 
-    def decrypt(self, batch: Batch, counters: LogCounters, forgeries: Forgeries | None = None) -> Batch:
-        """Return the plain form of a batch. With `forgeries`, also note and log the forged records.
+    def decrypt(self, batch: Batch, counters: LogCounters, displacements: Displacements | None = None) -> Batch:
+        """Return the plain form of a batch. With `displacements`, also note and log the forged records.
 
         Raises:
             EncryptionKeyMissing: the log has announced a key that is not loaded.
-            LogUnavailable: the log has announced a key after its first use, because it has lost the first announcement.
+            LogUnavailable: a key is announced after its first use. Release 0.4.0 does this if the log has lost the
+                first announcement. A replay then begins again. A complete map goes on, and relies on the digests.
         """
         records: list[LogRecord] = []
         forged_offsets: list[int] = []
+        forged_names = 0
         collected, origins = OriginList(), list(batch.origins)  # compiled code reads a list without a call
         for at, record in enumerate(list(batch.records)):
             offset, name, stored_value, header = record
@@ -184,8 +186,8 @@ class Decrypter:
                 if (value is None) == (stored_value is None):  # otherwise a forger has moved the ciphertext
                     if key.startswith(ANNOUNCEMENT_PREFIX):
                         self.note_announcement(value)
-                    if forgeries is not None and forgeries.displaced:
-                        forgeries.note_authentic(name, offset)
+                    if displacements is not None and displacements.by_name:
+                        displacements.note_authentic(name, offset)
                     records.append((offset, key, value, rev))
                     collected.add(user, time_ms, origins[at].logged_ms)
                     continue
@@ -196,23 +198,20 @@ class Decrypter:
             records.append((offset, BARRIER_KEY, b"", None))
             if name != BARRIER_KEY:
                 forged_offsets.append(offset)
-                if self._note_forged(name or b"", counters) and forgeries is not None:
-                    forgeries.note_forged(name or b"", offset, origins[at].logged_ms)
-        if forged_offsets and forgeries is not None:
+                self.has_guards = self.has_guards and name not in _GUARD_KEYS
+                if name is not None and self._name_form.fullmatch(name):
+                    forged_names += 1
+                    if displacements is not None:
+                        displacements.note_forged(name, offset, origins[at].logged_ms)
+        counters.forged_records += len(forged_offsets)
+        counters.forged_replacements += forged_names
+        if forged_offsets and displacements is not None:
             fields = {"records": len(forged_offsets), "offsets": forged_offsets[:_LOGGED_OFFSETS]}
             logger.warning("left out records that are not authentic", extra=fields)
-        if forgeries is not None and self._refused_ids and not self._refused_ids.isdisjoint(self._keyring.needed):
+        if displacements is not None and self._refused_ids and not self._refused_ids.isdisjoint(self._keyring.needed):
             self._refused_ids.clear()
-            raise LogUnavailable("the log announces a key after its first use; the replica reads the log again")
+            raise LogUnavailable("the log announces a key after its first use; the replica tries again")
         return Batch(records, batch.position, batch.timestamp_ms, collected.origins, batch.ends_with_damage)
-
-    def _note_forged(self, name: bytes, counters: LogCounters) -> bool:
-        """Count a forged record, and return whether it may displace an encrypted one."""
-        may_displace = self._name_form.fullmatch(name) is not None
-        counters.forged_records += 1
-        counters.forged_replacements += may_displace
-        self.has_guards = self.has_guards and name not in _GUARD_KEYS
-        return may_displace
 
     def note_announcement(self, value: bytes | None) -> None:
         """Note the value of a record below `ANNOUNCEMENT_PREFIX`. Raises `EncryptionKeyMissing`."""
@@ -252,7 +251,7 @@ class Decrypter:
 
     def _is_valid(self, key: KeyLabel, salt: bytes) -> bool:
         if self.first_key is None:
-            return key in self._keyring.list_unretired()
+            return key in self._keyring.list_candidates()
         endorsement = _endorse(self._keyring, Naming(self.first_key, self._tag), key)
         if key.id in self._keyring.needed or salt.startswith(endorsement):
             return True
@@ -265,13 +264,14 @@ def has_preamble(batch: Batch) -> bool:
     return any(record[1] is not None and record[1].startswith(PREAMBLE_PREFIX) for record in list(batch.records))
 
 
-def infer_naming(keyring: Keyring, name: bytes, ciphertext: bytes | None) -> tuple[Naming, KeyLabel] | None:
+def infer_naming(keyring: Keyring, record: LogRecord) -> tuple[Naming, KeyLabel] | None:
     """Return the naming of a log from one of its records, and the record's key; None unless the record proves them."""
+    name, ciphertext = record[1] or b"", record[3] if record[2] is None else record[2]
     tag = name.removeprefix(ENCRYPTED_PREFIX)[:TAG_BYTES]
     decrypter = Decrypter(keyring, tag)
     with contextlib.suppress(msgspec.DecodeError):
         real_key = _unpack(decrypter.authenticate(name, ciphertext) or b"")[0]
-        for key in keyring.list_unretired():
+        for key in keyring.list_candidates():
             if real_key != name and Encrypter(keyring, Naming(key, tag), key).hide_name(real_key) == name:
                 return Naming(key, tag), next(iter(decrypter.used_keys.values()))
     return None

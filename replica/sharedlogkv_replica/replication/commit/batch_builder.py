@@ -44,7 +44,6 @@ from sharedlogkv_replica.core.records import BARRIER, Entry, Offset, Revision
 from sharedlogkv_replica.core.writes.batch_planner import BatchPlanner
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.writes.plan_locks import PlanLocks
-from sharedlogkv_replica.log.forgeries import Forgeries
 from sharedlogkv_replica.replication.commit.digest_writer import DigestWriter
 from sharedlogkv_replica.replication.commit.in_doubt import SentBatch
 from sharedlogkv_replica.replication.commit.recovery_writer import RecoveryWriter
@@ -67,7 +66,6 @@ class BatchBuilder:
         window: the completed requests, for the digests.
         leader_lease_holds: see `WriteQueue.take_batch`.
         records_users: False if the records name no user.
-        forgeries: the forged records that the map has passed.
 
     Attributes:
         committed_offset: offset of the last record acknowledged in this term.
@@ -85,9 +83,7 @@ class BatchBuilder:
         *,
         leader_lease_holds: Callable[[], bool],
         records_users: bool,
-        forgeries: Forgeries,
     ) -> None:
-        self._forgeries = forgeries
         self._state = state
         self._queue = queue
         self._leader_lease_holds = leader_lease_holds
@@ -97,7 +93,7 @@ class BatchBuilder:
         self.standbys: tuple[str, ...] = ()
         self.barrier_entry = BARRIER
         self.digest_writer = DigestWriter(state, window)
-        self._recovery_writer = RecoveryWriter(state, queue, forgeries)
+        self._recovery_writer = RecoveryWriter(state, queue)
         self._plan_locks: PlanLocks | None = None
         self._batch_number = 0
         self._producer_id = -1  # of the last claim
@@ -115,7 +111,7 @@ class BatchBuilder:
         self.committed_offset, self._producer_id, self._batch_number = offset, producer_id, 0
         self._plan_locks = None
         self._next_summary_at = clock.monotonic() + FIRST_SUMMARY_SECONDS
-        self._recovery_writer = RecoveryWriter(self._state, self._queue, self._forgeries)
+        self._recovery_writer = RecoveryWriter(self._state, self._queue)
 
     def build(
         self, term: Term | None, *, is_writer: bool, is_due: bool, switch: Ownership | None = None

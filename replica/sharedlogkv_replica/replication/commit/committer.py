@@ -102,12 +102,7 @@ class Committer(abc.ABC):
         )
         self.in_doubt = InDoubtBatches(self.queue)
         self._builder = BatchBuilder(
-            state,
-            self.queue,
-            window,
-            leader_lease_holds=self._lease_holds,
-            records_users=settings.records_users,
-            forgeries=log.forgeries,
+            state, self.queue, window, leader_lease_holds=self._lease_holds, records_users=settings.records_users
         )
         self._in_flight = InFlightBatch(
             state,

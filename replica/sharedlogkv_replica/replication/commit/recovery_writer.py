@@ -1,4 +1,4 @@
-"""Plans the records with which a leader recovers the accounts and the leases after a loss, and displaced records.
+"""Plans the records that a leader writes again: accounts and leases after a loss, and displaced records.
 
 | situation | records |
 |---|---|
@@ -7,7 +7,7 @@
 | The copies in the log have not changed for `COPY_SECONDS`. | their deletions |
 | The log has lost its beginning or its middle, and the map is complete. | all accounts and leases, once more |
 | A key's lease has no record, and the map is complete. | `LOST_LEASE` (`core/lease/leases.py`) |
-| Forged records displace names (`log/forgeries.py`), and the map is complete. | the present record of each name |
+| Forged records displace names (`log/displacements.py`), and the map is complete. | the present record of each name |
 
 A map that lacks records never writes that the store is open, because complete replicas would believe it.
 """
@@ -28,7 +28,6 @@ from sharedlogkv_replica.core.lease.leases import LOST_LEASE
 from sharedlogkv_replica.core.packed_origins import time_of, user_of
 from sharedlogkv_replica.core.records import NO_LEASE, ORIGIN_LIMIT_BYTES, Entry, LeaseId
 from sharedlogkv_replica.core.storage.sharded_dict import SHARDS
-from sharedlogkv_replica.log.forgeries import Forgeries
 from sharedlogkv_replica.replication.commit.write_queue import WriteQueue
 from sharedlogkv_replica.replication.state.account_keeper import find_offset
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
@@ -54,11 +53,10 @@ class RecoveryWriter:
     A batch may fail. So the work counts as done once the map shows it, except for the leases that are written again.
     """
 
-    def __init__(self, state: AppliedState, queue: WriteQueue, forgeries: Forgeries) -> None:
+    def __init__(self, state: AppliedState, queue: WriteQueue) -> None:
         self._state = state
         self._accounts = state.accounts
         self._queue = queue
-        self._forgeries = forgeries
         self._recovered_at = -1  # `Accounts.changes` when there was nothing to recover
         self._copy_keys: set[bytes] = set()
         self._copies_expire_at = math.inf
@@ -100,12 +98,12 @@ class RecoveryWriter:
         return list_records(logged, recovered) if recovered.state.enabled or self._is_map_complete() else []
 
     def _repeat_displaced(self) -> list[Entry]:
-        if not self._forgeries.displaced or not self._state.verdict.is_complete:
+        if not self._state.displacements.by_name or not self._state.verdict.is_complete:
             return []
         pending = self._state.store.foreign.pending  # these keys and the batch header are written anyway
         return self._take_fitting(
             self._build_repeat(each.key or name)
-            for name, each in self._forgeries.displaced.items()
+            for name, each in self._state.displacements.by_name.items()
             if each.key not in (None, BATCH_HEADER_KEY) and each.key not in pending
         )
 
@@ -171,17 +169,19 @@ class RecoveryWriter:
         return entries
 
     def _take_fitting(self, entries: Iterable[Entry]) -> list[Entry]:
-        """Return the first records that fit one batch. A record that fits no batch is left out."""
+        """Return the first records that fit one batch. A record that fits no batch is left out.
+
+        A repeat of a key may fill a batch alone, as its write has. The room for the header then holds its origin.
+        """
         room_bytes, used_bytes = self._queue.batch_room_bytes - _SKIP_BYTES, 0
+        most_records = min(_RECORDS_AT_ONCE, self._queue.batch_records)
         fitting: list[Entry] = []
         for entry in entries:
-            size_bytes = self._queue.bound_bytes(entry.key, entry.value)
-            if size_bytes > (room_bytes if entry.rev is None else self._queue.batch_room_bytes):
+            size_bytes, is_repeat = self._queue.bound_bytes(entry.key, entry.value), entry.rev is not None
+            if size_bytes > (self._queue.batch_room_bytes if is_repeat else room_bytes):
                 continue
-            used_bytes += size_bytes + (ORIGIN_LIMIT_BYTES if entry.rev else 0)
-            if fitting and (
-                used_bytes > room_bytes or len(fitting) >= min(_RECORDS_AT_ONCE, self._queue.batch_records)
-            ):
+            used_bytes += size_bytes + (ORIGIN_LIMIT_BYTES if is_repeat else 0)
+            if fitting and (used_bytes > room_bytes or len(fitting) >= most_records):
                 break
             fitting.append(entry)
         return fitting

@@ -1,4 +1,4 @@
-"""Finds the keys that forged records displace (`log/forgeries.py`). A name is a hash, so all keys are tried."""
+"""Finds the keys that forged records displace (`log/displacements.py`). A name is a hash, so all keys are tried."""
 
 import asyncio
 import contextlib
@@ -21,12 +21,12 @@ _SLICE_KEYS: Final = 1000
 async def keep_looking_up(log: SharedLog, state: AppliedState) -> None:
     """Call `look_up_keys` whenever a map has passed new forged records, until cancelled."""
     while True:
-        await log.forgeries.found.wait()
+        await log.displacements.found.wait()
         if state.has_map:
             with contextlib.suppress(LogUnavailable):  # the log is being opened again
                 await look_up_keys(log, state)
-        if all(each.key is not None for each in log.forgeries.displaced.values()):
-            log.forgeries.found.clear()
+        if all(each.key is not None for each in log.displacements.by_name.values()):
+            log.displacements.found.clear()
         await asyncio.sleep(PAUSE_SECONDS)
 
 
@@ -35,7 +35,7 @@ async def look_up_keys(log: SharedLog, state: AppliedState) -> None:
 
     The map may change meanwhile, because each change of a key ends the displacement of its name.
     """
-    displaced, evidence = log.forgeries.displaced, state.evidence
+    displaced, evidence = log.displacements.by_name, state.evidence
     wanted = {name: each for name, each in displaced.items() if each.key is None and each.offset < state.position}
     for keys in _slice_keys(state.store) if wanted else ():
         for key in keys:

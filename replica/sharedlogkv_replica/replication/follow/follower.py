@@ -203,9 +203,9 @@ class Follower:
         return self._gate.copy_problem
 
     @property
-    def missing_key(self) -> str:
-        """See `Keyring.missing`."""
-        return "" if self._log.keyring is None else self._log.keyring.missing
+    def key_problem(self) -> str:
+        """See `Keyring.missing_problem`."""
+        return "" if self._log.keyring is None else self._log.keyring.missing_problem
 
     @property
     def log_unavailable_seconds(self) -> float:
@@ -259,7 +259,7 @@ class Follower:
         outage, keyring = self._log.token_outage, self._log.keyring
         problems = {
             reasons.Reason.ENCRYPTION_KEY_MISSING: "" if keyring is None else keyring.problem,
-            reasons.Reason.ENCRYPTION_KEY_PENDING: "" if keyring is None else keyring.delay,
+            reasons.Reason.ENCRYPTION_KEY_PENDING: "" if keyring is None else keyring.delay_problem,
             reasons.Reason.RECORD_DISPLACED: self._gate.displacement_problem,
             reasons.Reason.WRITES_LOST: self.state.lost.describe(
                 self.state.parts.revisions.revision, now_ms=clock.unix_ms()

@@ -70,18 +70,18 @@ class RecordGate:
     @property
     def displacement_problem(self) -> str:
         """The reason why the map is the last copy of displaced records, and the remedy; empty unless it is."""
-        if not self._log.forgeries.has_last_copy:
+        if not self._log.displacements.has_last_copy:
             return ""
         return (
-            "forged records have the names of real ones, which compaction will remove; unless a leader writes them "
-            f"again within seconds, restart no replica, and {RESCUE_ADVICE}"
+            "forged records have the names of real ones, which compaction will remove; if this lasts longer than "
+            f"a leader needs to write them again, restart no replica, and {RESCUE_ADVICE}"
         )
 
     @property
     def forgery_problem(self) -> str:
         """The number of forged records that this run has left out, and the remedy; empty if there are none.
 
-        Noise from before the start is only logged, so that a restart ends the warning.
+        Records from before the start count only if their names are still displaced. So a restart ends the warning.
         """
         forged = self._log.counters.forged_records - self._old_forgeries
         if not forged or not self.has_had_map:
@@ -113,21 +113,23 @@ class RecordGate:
             compaction_lag_seconds=description.compaction_lag_seconds, tombstone_seconds=description.tombstone_seconds
         )
         self._at_start = copy(self._log.counters)
-        self._log.forgeries.clear()
+        self._log.displacements.clear()
         self._deleted_at_start = self._log.counters.deleted_unread_offsets
 
     async def judge_forgeries(self, description: LogDescription) -> None:
-        """Note the displaced records that compaction may have removed before the replay has reached them."""
-        state, displaced = self._state, self._log.forgeries.displaced
-        await look_up_keys(self._log, state)
-        young_seconds = (
-            min(description.compaction_lag_seconds, MAX_YOUNG_SECONDS) if description.has_clock else -math.inf
-        )
-        compactable_ms = max(clock.unix_ms(), state.parts.lag.applied_ms) - young_seconds * 1000
-        for each in displaced.values() if state.completeness.gapless_from > START else ():
-            if not each.key and each.logged_ms <= compactable_ms and each.offset > state.evidence.accepted_at:
-                each.may_be_lost = state.evidence.has_skipped_records = state.evidence.may_lack_displaced = True
+        """At the end of a replay, note the displaced records that compaction may have removed before it read them."""
+        state, displaced = self._state, self._log.displacements.by_name
         self._old_forgeries = self._log.counters.forged_records - len(displaced)
+        await look_up_keys(self._log, state)
+        if state.completeness.gapless_from == START:
+            return
+        now_ms = max(clock.unix_ms(), state.parts.lag.applied_ms)
+        young_ms = min(description.compaction_lag_seconds, MAX_YOUNG_SECONDS) * 1000
+        for each in displaced.values():
+            is_young = description.has_clock and each.logged_ms > now_ms - young_ms
+            each.may_be_lost = not (each.key or is_young or each.offset < state.evidence.accepted_at)
+        if self._log.displacements.may_lack_records:
+            state.evidence.has_skipped_records = state.evidence.may_lack_displaced = True
 
     def end_run(self) -> None:
         """Forget what this run has read, because the map is dropped."""
@@ -146,8 +148,9 @@ class RecordGate:
         now = read_moment()
         counters = self._log.counters
         evidence = self._state.evidence
-        if evidence.may_lack_displaced and not self._log.forgeries.may_lack_records:
-            evidence.may_lack_displaced, self._state.checks.is_due = False, True
+        if evidence.may_lack_displaced and not self._log.displacements.may_lack_records:
+            evidence.may_lack_displaced = False
+            self._state.checks.is_due = True  # the verdict changes with this batch
         is_damaged = counters.undecodable_records > self._at_start.undecodable_records or evidence.may_lack_displaced
         if batch.position <= self._state.position and not self._state.has_skipped_records:
             self._deleted_at_start = counters.deleted_unread_offsets  # the leader's map has these records already

@@ -434,7 +434,7 @@ class ElectionDriver:
         is_fit = self._state.verdict.lead.allows(does_already=self._committer.term is not None)
         may_lead = self._state.has_map and self._state.ownership.may_write and is_fit and not self._awaits_audit()
         has_stopped = self._transfer_driver.is_stopping and not self.handover.successor
-        is_eligible = is_current and may_lead and not has_stopped and not self._follower.missing_key
+        is_eligible = is_current and may_lead and not has_stopped and not self._follower.key_problem
         if is_eligible != self.is_eligible:
             self.is_eligible, self._has_followed_leader = is_eligible, False
             self._dispatch(events.EligibilityChanged(is_eligible))

@@ -158,7 +158,8 @@ class Auditor:
             state.lost.forget_audit()
         elif sums.prefix is not None and finding is not Finding.ACCEPTED and not marks.lost_end:
             self._note_lost_changes(sums, sums.prefix)
-            is_whole = not finding.is_loss and sums.prefix.position > self._log.forgeries.repaired_at
+            # If the log has lost a repeat, only a replay finds the displaced name again.
+            is_whole = not finding.is_loss and sums.prefix.position > self._log.displacements.repaired_at
             if is_whole and self._may_attach(trouble) and sums.prefix.equals_map(state.parts.revisions):
                 await self._attach(trouble, sums.prefix)
                 return None

@@ -38,7 +38,7 @@ def _describe_damage(state: AppliedState) -> str:
         changes = max(1, state.lost.audited.changes)
         return f"the log has lost its end (lost changes: at least {changes}); a disk may be old"
     if state.evidence.may_lack_displaced:
-        return "forged records have had time to displace real ones, and no digest proves that they have not"
+        return "compaction may have replaced real records with forged ones, and no digest confirms the map"
     return "a replica has found that the log lacks records, so a broker has probably lost a segment or a disk"
 
 

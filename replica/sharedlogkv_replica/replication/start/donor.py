@@ -24,7 +24,6 @@ from sharedlogkv_replica.core.records import Position
 from sharedlogkv_replica.core.snapshot.layout import LAYOUT_VERSION
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.errors import BadSnapshot
-from sharedlogkv_replica.log.forgeries import Forgeries
 from sharedlogkv_replica.replication.resources.load import BACKGROUND
 from sharedlogkv_replica.replication.start.exchange import Failure, SnapshotOffer, SnapshotTerms, StartFailed
 from sharedlogkv_replica.replication.start.writer import SnapshotWriter, find_refusal
@@ -121,7 +120,6 @@ class SnapshotDonor:
         owner: owner of the store.
         find_beginning: returns the first offset that the map could read; None if it is unknown.
         lag_seconds: returns the lag of the map.
-        forgeries: the forged records that the map has passed. A snapshot does not have them.
         is_stopping: True once the replica was told to stop.
         results: number of the requests that have ended.
     """
@@ -131,7 +129,6 @@ class SnapshotDonor:
     owner: str
     find_beginning: Callable[[], Position | None]
     lag_seconds: Callable[[], float]
-    forgeries: Forgeries = field(default_factory=Forgeries)
     is_stopping: bool = False
     results: Counter[Result] = field(default_factory=Counter)
     _places: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(MAX_SNAPSHOTS))
@@ -144,8 +141,6 @@ class SnapshotDonor:
             return "it stops"
         if refusal := find_refusal(self.state):
             return refusal
-        if self.forgeries.displaced or self.forgeries.has_overflowed:
-            return "forged records may displace some of its keys"
         if self.state.budget.spare_bytes < BUFFER_BYTES:
             return "its memory is short"
         return "its map is behind the log" if self.lag_seconds() > MAX_LAG_SECONDS else ""

@@ -24,6 +24,7 @@ def find_refusal(state: AppliedState) -> str:
         "its map is not complete": not state.has_map or state.staleness_ms() is None,
         "its map may lack records of the log": state.has_skipped_records or completeness.may_lack_deletions,
         "its map or the log is in doubt": not state.verdict.donate,
+        "forged records may displace its keys": bool(state.displacements.by_name) or state.displacements.has_overflowed,
         "the log is a copy that repeats records": completeness.repeated_from is not None,
         "the log has lost records, and the store has yet to skip their revisions": bool(state.lost.pending),
         "records of another program wait for their revisions": bool(state.store.foreign.pending),

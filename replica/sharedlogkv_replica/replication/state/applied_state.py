@@ -73,6 +73,7 @@ from sharedlogkv_replica.errors import (
     NotReady,
     ReplicaError,
 )
+from sharedlogkv_replica.log.displacements import Displacements
 from sharedlogkv_replica.replication.resources.load import LoadMeter
 from sharedlogkv_replica.replication.resources.meter import Meter
 from sharedlogkv_replica.replication.state.history_recorder import HistoryRecorder
@@ -119,6 +120,7 @@ class AppliedState:
         accounts: the users and roles from etcd's API.
         account_listeners: called after the accounts have changed, and when the map becomes complete or is dropped.
         lost: the revisions that the log has lost.
+        displacements: the names that forged records displace. The log keeps them up to date.
         is_restoring: True while a restore is awaited or runs. Then clients may not use the map, although it is ready.
         term: the newest term, even if its leader is gone; 0 if no replica has ever led.
         leader_version: version in the claim of this term.
@@ -171,6 +173,7 @@ class AppliedState:
         self.accounts = Accounts()
         self.account_listeners: list[Callable[[AccountChanges], None]] = []
         self.lost = LostRevisions()
+        self.displacements = Displacements()
         self._could_write_before_drop = False  # when the last complete map was dropped
         self.is_restoring = self._awaits_restore = False
         self.term = Term(0)
@@ -575,7 +578,7 @@ class AppliedState:
         control_records = revisions.apply(own_records, batch.position, self.completeness.last_headers)
         self.parts.superseded_records.apply(own_records, control_records)
         changes = batch.records
-        if events and revisions.repeated.stop > changes[0][0]:
+        if events and revisions.repeated.stop > changes[0][0]:  # the batch has repeats
             changes, events = _drop_repeats(changes, events, control_records, repeated)
         for record in own_records:
             key = record[1]

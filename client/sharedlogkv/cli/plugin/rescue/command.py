@@ -94,7 +94,8 @@ async def _carry_out(store: RescuedStore, progress: Progress, plan: RescuePlan) 
     async for now in store.poll("the condition Ready"):
         if now.is_finished:
             break
-    if plan.encryption.decrypts or now.find_condition("Decrypted"):  # A command that only follows has no such plan.
+    was_plain = progress.get("status", "decrypted")  # The condition outlasts the move that has raised it.
+    if plan.encryption.decrypts or (now.find_condition("Decrypted") and not was_plain):
         plain_data.warn_of_copy("the former topic", "the new one")
     for note in (*(summary.warnings if summary else ()), *screen.list_remaining_steps(plan)):
         streams.note(note)

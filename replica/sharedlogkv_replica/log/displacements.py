@@ -1,7 +1,7 @@
-"""The records of an encrypted log that are not authentic. The reader leaves them out, but compaction does not.
+"""The real records of an encrypted log that compaction would replace with forged ones.
 
-A forged record with the name of a real one *displaces* it: compaction keeps only the newest record of a name. The name
-stays displaced until an authentic record has it again. All other forged records are *noise*.
+A record's *name* is its Kafka key, which is a hash of the real key. Compaction keeps only the newest record of a name.
+So a name is *displaced* while its newest record is forged. Forged records with any other Kafka key are *noise*.
 
 | step | where |
 |---|---|
@@ -29,7 +29,7 @@ class Displacement:
     Attributes:
         offset: offset of the newest forged record with this name.
         logged_ms: the log's time of the oldest one.
-        key: the key with this name; empty if the map has none, and None until the replica has looked.
+        key: the map's key with this name. It is None until the look-up, and empty if the look-up has found none.
         may_be_lost: True if compaction may have removed the real record before this replica could read it.
     """
 
@@ -40,47 +40,47 @@ class Displacement:
 
 
 @final
-class Forgeries:
-    """The forged records that one map has passed.
+class Displacements:
+    """The names that are displaced in the part of the log that was read.
 
     Attributes:
-        displaced: the displaced names.
-        has_overflowed: True if `displaced` has had no room for a name.
+        by_name: the displaced names.
+        has_overflowed: True if `by_name` has had no room for a name.
         repaired_at: offset of the last record that has ended a displacement; -1 if there is none.
         found: set at each displacing record.
     """
 
     def __init__(self) -> None:
-        self.displaced: Final[dict[bytes, Displacement]] = {}
+        self.by_name: Final[dict[bytes, Displacement]] = {}
         self.has_overflowed = False
         self.repaired_at = -1
         self.found: Final = asyncio.Event()
 
     def clear(self) -> None:
         """Forget all records, because the log is read again."""
-        self.displaced.clear()
+        self.by_name.clear()
         self.has_overflowed, self.repaired_at = False, -1
 
     def note_forged(self, name: bytes, offset: Offset, logged_ms: int) -> None:
         """Note a forged record that may have the name of a real one."""
-        if name in self.displaced or len(self.displaced) < NAMES_LIMIT:
-            self.displaced.setdefault(name, Displacement(offset, logged_ms)).offset = offset
+        if name in self.by_name or len(self.by_name) < NAMES_LIMIT:
+            self.by_name.setdefault(name, Displacement(offset, logged_ms)).offset = offset
             self.found.set()
         else:
             self.has_overflowed = True
 
     def note_authentic(self, name: bytes, offset: int) -> None:
         """Note an authentic record that was read or appended."""
-        if name in self.displaced and self.displaced[name].offset < offset:
-            del self.displaced[name]
+        if name in self.by_name and self.by_name[name].offset < offset:
+            del self.by_name[name]
             self.repaired_at = max(self.repaired_at, offset)
 
     @property
     def has_last_copy(self) -> bool:
         """True if compaction may remove a record that the map has."""
-        return self.has_overflowed or any(each.key for each in self.displaced.values())
+        return self.has_overflowed or any(each.key for each in self.by_name.values())
 
     @property
     def may_lack_records(self) -> bool:
         """True if the map may lack a displaced record."""
-        return any(each.may_be_lost for each in self.displaced.values())
+        return any(each.may_be_lost for each in self.by_name.values())
