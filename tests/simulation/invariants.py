@@ -45,7 +45,7 @@ _ASK_SECONDS: Final = 1.5
 _ALARMS_OF_FAULTS: Final = {
     break_broker: {"WritesRefused"},
     change_key: {"EncryptionKeyMissing"},
-    forge_names: {"RecordDisplaced", "lastCopy"},
+    forge_names: {"RecordDisplaced", "lastCopy", "detached"},
     mislead: {"TopicLost", "lastCopy", "detached"},
     stop_writes: {"WritesStopped"},
     fall_behind_compaction: {"detached", "incomplete", "DeletionsMayBeMissing"},

@@ -234,7 +234,7 @@ class BatchHeader:
             which the leader had read the log. Otherwise 0.
         checkpoint_epoch: the leader's epoch if any lease has a checkpoint (`core/lease/checkpoint_epoch.py`). Otherwise
             0.
-        repeats: True if the batch writes keys again with their old revisions (`log/displacements.py`).
+        repeats: True if the batch may repeat earlier records (`log/displacements.py`). None of them is an event.
         digest: the leader's state before the batch (`core/digests.py`). Most batches under load have none. It
             says nothing about the batch itself, so `==` ignores it.
     """

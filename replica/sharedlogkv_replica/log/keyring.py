@@ -152,6 +152,8 @@ class Keyring:
                 f"{self._describe_missing(removed)}; this replica has it in memory, but a new one could not start; "
                 "restart no replica, and put the key back, or run `kubectl slkv rescue` with a new key"
             )
+        if not self.missing_problem and self._configured and self._current_name not in self._ids_in_folder:
+            return f"a new replica could not start, because {self._explain_absence(self._current_name)}"
         return self.missing_problem
 
     def describe(self) -> KeysStatus:
@@ -174,4 +176,4 @@ class Keyring:
     def _explain_absence(self, name: str) -> str:
         if name in self._ids_in_folder:
             return f"{self._folder / name} is another key (id {self._ids_in_folder[name]})"
-        return self._folder_problem or self._unusable.get(name) or f"it is not in {self._folder}"
+        return self._folder_problem or self._unusable.get(name) or f"{name!r} is not in {self._folder}"

@@ -7,6 +7,7 @@ from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.log.encrypted.log import EncryptedLog
 from sharedlogkv_replica.log.keyring import SPREAD_SECONDS, Keyring
 from tests.chaos.http_client import ADMIN_PORT
+from tests.integration.http.watch_stream import open_watch
 from tests.simulation.scenarios.scenario import find_roles, scenario
 from tests.simulation.scenarios.test_last_copy import get, put
 from tests.support.log.encrypted import write_keys
@@ -133,7 +134,9 @@ async def test_a_replica_that_lacks_the_leaders_new_key_waits_for_it_and_disturb
     await other.stop()
     await store.start()
     await asyncio.sleep(5)
+    watch = await open_watch(await lacking.connect(), "prefix=")
     lacking.process.call_soon(lacking.app.replica.transfer, "")
+    assert await watch.rest() == ([], "not-ready")
     await asyncio.sleep(2)
     term = (await other.status())["leader"]["term"]
     for number in range(30):
@@ -146,6 +149,7 @@ async def test_a_replica_that_lacks_the_leaders_new_key_waits_for_it_and_disturb
         await lacking.ask("GET", "/readyz", port=ADMIN_PORT),
     ):
         assert (reply.status, b"'second'" in reply.body) == (503, True)
+    await asyncio.sleep(150)
     assert await get(lacking) == "ada"
 
     give_keys(lacking, "second")

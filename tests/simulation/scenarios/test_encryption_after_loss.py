@@ -2,6 +2,7 @@
 
 import asyncio
 
+from sharedlogkv.inputs.topic_keys import derive_key_id
 from sharedlogkv_replica.core.keys import ANNOUNCEMENT_PREFIX
 from tests.simulation.scenarios.scenario import scenario
 from tests.simulation.scenarios.test_encryption import (
@@ -13,6 +14,7 @@ from tests.simulation.scenarios.test_encryption import (
     switch_key,
 )
 from tests.simulation.scenarios.test_last_copy import get, put
+from tests.support.log.encrypted import build_key
 
 
 @encrypted
@@ -30,7 +32,7 @@ async def test_an_earlier_key_is_announced_again_after_the_log_has_lost_its_anno
 
     give_keys(lacking := store.add_replica(), "first", "third")
     lacking.options["start-from"] = "log"
-    await assert_refuses(lacking, "EncryptionKeyMissing", "'second'")
+    await assert_refuses(lacking, "EncryptionKeyMissing", derive_key_id(build_key("second"))[:8])
 
 
 @scenario(replicas=0, seeds=[1], write_mode="Leaderless")
@@ -65,3 +67,22 @@ async def test_a_key_stays_valid_if_the_log_loses_only_its_announcement(store):
     store.broker.lose_between(offset, offset + 1)
     await store.start()
     assert (await get(replica), await list_needed(replica)) == ("bob", ["first", "second"])
+
+
+@encrypted
+async def test_a_missing_key_whose_announcement_is_lost_stops_the_start_and_costs_no_record(store):
+    (replica,) = await start_with_lock(store, 1)
+    await switch_key(store, "second")
+    await put(replica, "announced")
+    beginning = store.broker.end
+    await put(replica, "lock", "bob")
+    await switch_key(store, "third")
+    await put(replica, "later")
+    await replica.stop()
+    store.broker.delete_before(beginning)
+    store.set_options({"first-offset": beginning})
+    give_keys(lacking := store.add_replica(), "first", "third")
+    await assert_refuses(lacking, "EncryptionKeyMissing", derive_key_id(build_key("second"))[:8])
+    give_keys(lacking, "second")
+    await store.until(lambda: lacking.is_ready, "the key to be loaded")
+    assert await get(lacking) == "bob"

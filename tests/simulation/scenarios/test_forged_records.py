@@ -3,12 +3,13 @@
 import asyncio
 import json
 
+from sharedlogkv_replica.core.control_records import Restore, RestorePhase, encode_control_record
 from sharedlogkv_replica.core.keys import ENCRYPTED_PREFIX
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.log import displacements
 from sharedlogkv_replica.log.encrypted.preamble import GUARDS
 from tests.chaos.replicas import ETCD_PORT
-from tests.integration.http.watch_stream import changes_of, open_watch
+from tests.integration.http.watch_stream import WatchStream, changes_of, open_watch
 from tests.simulation.scenarios.scenario import find_roles, scenario
 from tests.simulation.scenarios.test_access_after_loss import close_store
 from tests.simulation.scenarios.test_encryption import encrypted, give_keys, list_needed, start_with_lock
@@ -43,10 +44,18 @@ async def join(store, *keys, start_from="log"):
     return new
 
 
-async def read_lines(replica, target):
-    reply = await replica.ask("GET", target)
-    assert reply.status == 200, reply
-    return [json.loads(line) for line in reply.body.splitlines()]
+async def read_answer(replica, target):
+    """Return the JSON objects of an answer, which may be streamed."""
+    client = await replica.connect()
+    reply = await client.ask("GET", target)
+    if reply.header("transfer-encoding") is None:
+        return [reply.json]
+    stream, lines = WatchStream(client, reply), []
+    while (line := await stream.read_until(b"\n")) is not None:
+        lines.append(json.loads(line))
+    assert not any("error" in line for line in lines), lines
+    progress = {"end", "position", "newestTime"}
+    return [{name: line[name] for name in line.keys() - progress} for line in lines if line.keys() - progress]
 
 
 def quick(script=None, **options):
@@ -108,14 +117,15 @@ async def test_the_leader_repeats_a_displaced_key_with_its_version_lease_and_tim
         await put(leader, f"session?lease={lease}", value)
     assert (await put(leader, "gone"), (await leader.ask("DELETE", "/v1/kv/gone")).status) == (204, 204)
     targets = ("/v1/changes?prefix=", "/v1/past?at=4&prefix=", "/v1/kv", "/v1/kv?revision=3")
-    before = [await read_lines(leader, target) for target in targets]
+    before = [await read_answer(leader, target) for target in targets]
+    assert all("ada" in repr(answer) for answer in before), before
     watch = await open_watch(await follower.connect(), "prefix=&consistency=linearizable")
     revision = watch.revision
 
     delete_all_names(store)
     await asyncio.sleep(5)
     for each in (leader, follower, await join(store), await join(store, start_from="peer")):
-        assert [await read_lines(each, target) for target in targets] == before
+        assert [await read_answer(each, target) for target in targets] == before
     await put(leader, "next")
     assert changes_of(await watch.transactions(until=revision + 1)) == [(revision + 1, "next", "1")]
 
@@ -181,6 +191,59 @@ async def test_a_repeat_that_the_log_has_lost_is_written_again(store):
     await asyncio.sleep(15)
     await compact(store)
     assert await get(await join(store)) == "ada"
+
+
+@quick
+async def test_a_replica_that_has_missed_a_displaced_deletion_does_not_bring_the_key_back(store):
+    leader, follower = await start_with_lock(store)
+    with follower.cut_from_log():
+        await asyncio.sleep(5)
+        assert (await leader.ask("DELETE", "/v1/kv/lock")).status == 204
+        store.broker.append([Entry(name_of(leader), b"garbage")])
+        await asyncio.sleep(3)
+        await compact(store)
+    await asyncio.sleep(30)
+    for each in (leader, follower, await join(store)):
+        assert (await get(each, level="linearizable"), (await each.status())["map"]) == (404, COMPLETE)
+
+
+@quick
+async def test_a_replay_begins_again_if_compaction_removes_a_displaced_deletion_in_front_of_it(store):
+    (leader,) = await start_with_lock(store, 1)
+    start = store.broker.end
+    assert (await leader.ask("DELETE", "/v1/kv/lock")).status == 204
+    end = store.broker.append([Entry(name_of(leader), b"garbage")]) + 1
+    await asyncio.sleep(3)
+    give_keys(new := store.add_replica(), "first")
+    new.options["start-from"] = "log"
+    with store.broker.bad_copy(start, end, new.address):
+        new.start()
+        await store.until(lambda: new.logged("stopped following the log"), "the end of the first replay")
+    await asyncio.sleep(10)
+    for each in (leader, new):
+        assert (await get(each), (await each.status())["map"]) == (404, COMPLETE)
+
+
+@quick
+async def test_a_repeated_record_of_a_restore_keeps_the_history_and_the_watches(store):
+    (leader,) = await start_with_lock(store, 1)
+    restore = encode_control_record(Restore(RestorePhase.FINISHED, "run", 2, revision=2))
+    store.broker.append(leader.app.replica.log._ciphers.encrypter.encrypt([restore]))
+    await asyncio.sleep(2)
+    for value in ("good", "bad"):
+        await put(leader, "lock", value)
+    targets = ("/v1/changes?prefix=&from=2", "/v1/past?at=3&prefix=", "/v1/kv?revision=3")
+    before = [await read_answer(leader, target) for target in targets]
+    assert all("good" in repr(answer) for answer in before), before
+    watch = await open_watch(await leader.connect(), "prefix=&consistency=linearizable")
+
+    store.broker.append([Entry(name_of(leader, restore.key), b"garbage")])
+    await asyncio.sleep(5)
+    assert [key for _, key, _, _ in store.broker.records].count(name_of(leader, restore.key)) == 3
+    for each in (leader, await join(store)):
+        assert [await read_answer(each, target) for target in targets] == before
+    await put(leader, "next")
+    assert changes_of(await watch.transactions(until=5)) == [(5, "next", "1")]
 
 
 @quick(write_mode="Leaderless")

@@ -56,7 +56,7 @@ DECISIONS = {
             "is_leaving _has_left left_listeners",
             TAIL: "digest_check",
             "follows from the own records, with the times and audits of this process": "checks difference_reports",
-            REFUSED: "detached_by is_log_open",
+            REFUSED: "detached_by is_log_open displacements",
             OWN_SECTION: "recorder",
         },
     ),
@@ -90,7 +90,11 @@ DECISIONS = {
         {SETTING: "reserve", PROCESS: "refusals", PLACED: "lease_count inner_lease_bytes"},
     ),
     RevisionTracker: Decision(
-        "revision leader_offset has_batch", {"matters only before the first batch": "_own_end _preamble_records"}
+        "revision leader_offset has_batch",
+        {
+            "matters only before the first batch": "_own_end _preamble_records",
+            "matters only within a batch": "repeated",
+        },
     ),
     Accounts: Decision(
         "users roles is_enabled revision size_bytes record_bytes state_offset copy_parts _is_doubt_logged _skips "

@@ -68,6 +68,8 @@ def test_identities_of_other_kinds_are_skipped(tmp_path, other, line_end):
     (tmp_path / "other").write_text(other, newline=line_end)
     for path in tmp_path / "keys", tmp_path:
         assert read_age_keys(AgeArguments(identity_files=[str(path)])).identities == (PRIVATE, OTHER)
+    files = [str(tmp_path / "other"), str(tmp_path / "keys")]
+    assert read_age_keys(AgeArguments(identity_files=files)).identities == (PRIVATE, OTHER)
 
 
 def test_a_mounted_secret_gives_the_private_keys_of_all_entries(tmp_path):

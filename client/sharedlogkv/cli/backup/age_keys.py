@@ -78,6 +78,9 @@ def read_age_keys(arguments: AgeArguments, *, location: str = "") -> AgeKeys:
         if path == STANDARD_STREAM == location:
             raise _refuse("standard input can't have both the backup and --identity; name a file for one")
         identities += _read_identities(path)
+    if arguments.identity_files and not identities:
+        files = ", ".join(arguments.identity_files)
+        raise _refuse(f"{files} has no X25519 key of `age-keygen`; keys of SSH, of plugins and of -pq do not work")
     return AgeKeys(tuple(dict.fromkeys(recipients)), identities, allows_plain=arguments.plaintext)
 
 
@@ -114,7 +117,7 @@ def parse_identities(content: bytes, *, source: str) -> tuple[str, ...]:
     """Return the X25519 keys in a file of identities. Post-quantum keys, and those of plugins and of SSH, are skipped.
 
     Raises:
-        CommandFailed: the file has no such key, or a damaged one.
+        CommandFailed: the file has no private key of any kind, or a damaged one.
     """
     if AGE_FILE_START.match(content):
         raise _refuse(f"{source} is itself encrypted; give it as --identity <(age --decrypt FILE)")
@@ -129,9 +132,7 @@ def parse_identities(content: bytes, *, source: str) -> tuple[str, ...]:
         except pyrage.IdentityError:
             problem = f"{place} is no valid private key (AGE-SECRET-KEY-1 and 58 characters)"
             raise _refuse(f"{problem}; use the file that `age-keygen` wrote") from None
-    if skipped and not identities:
-        raise _refuse(f"{source} has no X25519 key of `age-keygen`; keys of SSH, of plugins and of -pq do not work")
-    if not identities:
+    if not identities and not skipped:
         raise _refuse(f"{source} has no private key; use the file that `age-keygen` wrote, not the public key")
     return tuple(identities)
 

@@ -11,6 +11,7 @@
 from typing import Final, NamedTuple
 
 from sharedlogkv.api.names import Feature
+from sharedlogkv.api.reasons import Reason
 from sharedlogkv_operator.core.errors import MoveBlocked
 from sharedlogkv_operator.core.model.outcome import Replicas
 from sharedlogkv_operator.core.model.resource import Resource, WriteMode
@@ -123,7 +124,10 @@ def find_prepared_leader(resource: Resource, new: Replicas) -> str | None:
     if all(pod.is_unschedulable for pod in new.pods) and (cause := new.deployment.failure or _first(failing)):
         raise MoveBlocked(f"no new pod can start: {cause}. {advise_rescue_in_place(resource)}")
     if (failing and not new.maps) or new.deployment.is_overdue:
-        raise MoveBlocked(f"the new pods do not start: {_first(failing) or 'see their events and logs'}")
+        cause = _first(failing) or "see their events and logs"
+        if Reason.TOPIC_NOT_ENCRYPTED in cause or Reason.TOPIC_ENCRYPTED in cause:
+            cause += ". A topic keeps its first encryption, so name another one in topic.name, or revert the commit"
+        raise MoveBlocked(f"the new pods do not start: {cause}")
     return None
 
 

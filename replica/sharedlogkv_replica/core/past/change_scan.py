@@ -119,14 +119,14 @@ class ChangeScan:
             time_ms = origin.logged_ms
             if offset >= self._end:
                 break
-            is_change = key is not None and is_user_key(key) and offset not in self._revisions.repeated
+            is_change = key is not None and is_user_key(key)
             rev = find_rev(offset, header, self._revisions) if is_change else FOREIGN_REV
             if offset > self.position:
                 is_led = rev is header if is_change else key in _KEYS_OF_LEADERS
                 self._note_gap(Position(offset), time_ms, HoleCause.COMPACTION, is_led=is_led)
             self._check_until(revision_of(rev), time_ms)
             self.position = Position(offset + 1)
-            if key is None:
+            if key is None or offset in self._revisions.repeated:
                 continue
             if rev == FOREIGN_REV:
                 if not is_change and is_own_record(key, value):

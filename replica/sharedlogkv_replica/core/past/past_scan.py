@@ -218,10 +218,10 @@ class PastScan:
                 self._last_rev = self._last_rev if rev == FOREIGN_REV else rev
                 if start <= key and (end is None or key < end):
                     self._add_change(Change(key, rev, value, origin), step, is_numbered=rev is header)
-            elif not key.startswith(LEASE_KEY_PREFIX):
-                self._apply_control(record, time_ms)
-            else:
+            elif key.startswith(LEASE_KEY_PREFIX):
                 self._add_lease(record, step)
+            elif offset not in self._revisions.repeated:
+                self._apply_control(record, time_ms)
         if batch.ends_with_damage and batch.position <= self._end and self._point is None:
             self._has_damage_before_point = True
         if step.position > self.position:

@@ -334,10 +334,10 @@ class BatchPlanner:
         self._draft.append(Entry(key, value, build_rev(self.revision, None)))
         self._rewrites_below = position
 
-    def add_own_records(self, entries: list[Entry]) -> None:
+    def add_own_records(self, entries: list[Entry], *, repeats: bool = False) -> None:
         """Add the store's own records and repeats, whatever the store's limits are. Do not mix this with `add`."""
+        self._repeats = repeats
         for entry in entries:
-            self._repeats = self._repeats or entry.rev is not None
             if entry.key.startswith(LEASE_KEY_PREFIX):  # a lease counts for the size
                 self._draft.write_lease(parse_lease_key(entry.key), decode_lease(entry.value or b""))
             else:

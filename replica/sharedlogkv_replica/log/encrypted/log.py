@@ -58,8 +58,6 @@ from sharedlogkv_replica.log.keyring import KeyLabel, Keyring
 
 PREAMBLE_SECONDS: Final = 30.0
 """Time to find or to append the preamble. It is enough for new connections over a slow link."""
-NOISE_LIMIT_RECORDS: Final = 10_000
-"""The search for an authentic record ends after this many plain ones, so that it does not read a whole plain log."""
 
 
 class _Ciphers:
@@ -130,6 +128,8 @@ class EncryptedLog(SharedLog):
         self._writes = writes
         self._has_leader = has_leader
         self._limit_bytes = 0  # of a batch
+        self._opened_end = START  # the log's end at the last `open`
+        self._plain_end = START  # an earlier search has found only plain records below this position
         self._ciphers: _Ciphers | None = None  # None unless the last `open` has succeeded
         self._last_naming: Naming | None = None
         self._appending = asyncio.Lock()  # `open` may append beside the caller
@@ -152,21 +152,19 @@ class EncryptedLog(SharedLog):
 
     async def _read_beginning(self) -> _Ciphers | None:
         """Return the ciphers that the log's first records call for; None if the log is empty."""
-        end = max(await self._inner.end(), self._inner.acknowledged_end)
+        self._opened_end = end = max(await self._inner.end(), self._inner.acknowledged_end)
         beginning = await self._inner.beginning()
-        if beginning >= end:
-            return None
-        async with aclosing(self._scan_records(end)) as records:
-            expected_offset: int = beginning
+        expected_offset: int = beginning
+        async with aclosing(self._scan_records(beginning, end)) as records:
             async for first in records:
                 if not _is_neutral(first):
                     break
                 expected_offset += 1
             else:
                 return None
-            is_proved = first[0] == expected_offset and (beginning == START or self._may_begin_emptied_log(first))
-            if (not is_proved or _is_encrypted(first)) and (ciphers := await self._infer_ciphers(first, records)):
-                return ciphers
+        is_proved = first[0] == expected_offset and (beginning == START or self._may_begin_emptied_log(first))
+        if (not is_proved or _is_encrypted(first)) and (ciphers := await self._infer_ciphers(first, end)):
+            return ciphers
         if (naming := _parse_naming(first)) is None:
             raise TopicNotEncrypted(
                 "the replica has encryption keys, but the topic is plain; start it without the keys, and move the "
@@ -174,8 +172,10 @@ class EncryptedLog(SharedLog):
             )
         return _Ciphers(self.keyring, naming, has_guards=True)
 
-    async def _scan_records(self, end: Position) -> AsyncGenerator[LogRecord, None]:
-        async with aclosing(self._inner.scan()) as batches:
+    async def _scan_records(self, start: Position, end: Position) -> AsyncGenerator[LogRecord, None]:
+        if start >= end:
+            return
+        async with aclosing(self._inner.scan(start)) as batches:
             async for batch in batches:
                 for record in batch.records:
                     yield record
@@ -190,24 +190,23 @@ class EncryptedLog(SharedLog):
             return naming is not None and naming.first_key.id in {key.id for key in self.keyring.list_candidates()}
         return False
 
-    async def _infer_ciphers(self, first: LogRecord, rest: AsyncIterator[LogRecord]) -> _Ciphers | None:
+    async def _infer_ciphers(self, first: LogRecord, end: Position) -> _Ciphers | None:
         """Return the ciphers of the first authentic record; None if `first` must decide.
 
         Raises:
             EncryptionKeyMissing: the log has encrypted records, but neither an authentic one nor a preamble.
         """
-        record: LogRecord | None = first
-        has_encrypted, plain_records = False, 0
-        while record is not None and plain_records < NOISE_LIMIT_RECORDS:
-            if not _is_encrypted(record):
-                plain_records += record[1] != BARRIER_KEY
-            elif (found := infer_naming(self.keyring, record)) is not None:
-                naming, key = found
-                self.keyring.require(naming.first_key, key)
-                return _Ciphers(self.keyring, naming, has_guards=False)
-            else:
-                has_encrypted = True
-            record = await anext(rest, None)
+        has_encrypted = False
+        start = Position(first[0]) if self._last_naming else max(Position(first[0]), self._plain_end)
+        async with aclosing(self._scan_records(start, end)) as records:
+            async for record in records:
+                if _is_encrypted(record) and (found := infer_naming(self.keyring, record)) is not None:
+                    naming, key = found
+                    self.keyring.require(naming.first_key, key)
+                    return _Ciphers(self.keyring, naming, has_guards=False)
+                has_encrypted = has_encrypted or _is_encrypted(record)
+                if not has_encrypted:
+                    self._plain_end = Position(record[0] + 1)
         if has_encrypted and _parse_naming(first) is None:
             raise EncryptionKeyMissing(
                 "the topic has lost its beginning, and no loaded key fits its records; add all earlier keys"
@@ -234,20 +233,29 @@ class EncryptedLog(SharedLog):
 
     def read(self, start: Position) -> AsyncGenerator[Batch, None]:
         """See `SharedLog.read`. It also raises `EncryptionKeyMissing`."""
-        return self._decrypt(self._inner.read(start), self.counters, self.displacements)
+        return self._decrypt(self._inner.read(start), start, self.counters, self.displacements)
 
     def scan(self, start: Position = START) -> AsyncGenerator[Batch, None]:
         """See `SharedLog.scan`."""
-        return self._decrypt(self._inner.scan(start), LogCounters(), None)
+        return self._decrypt(self._inner.scan(start), start, LogCounters(), None)
 
     async def _decrypt(
-        self, batches: AsyncGenerator[Batch, None], counters: LogCounters, displacements: Displacements | None
+        self,
+        batches: AsyncGenerator[Batch, None],
+        start: Position,
+        counters: LogCounters,
+        displacements: Displacements | None,
     ) -> AsyncGenerator[Batch, None]:
         async with aclosing(batches):
-            ciphers = self._require_ciphers()
+            ciphers, position, has_gap = self._require_ciphers(), start, False
+            if is_replay := start == START and displacements is not None:
+                ciphers.decrypter.begin_replay()
             async for batch in batches:
                 if has_preamble(batch) and batch.records[0][0] > START:
                     await self._check_naming(ciphers)
+                has_gap = has_gap or batch.position - position > len(batch.records)
+                ciphers.decrypter.is_behind_gap = is_replay and has_gap and position < self._opened_end
+                position = batch.position
                 yield ciphers.decrypter.decrypt(batch, counters, displacements)
 
     async def _check_naming(self, ciphers: _Ciphers) -> None:

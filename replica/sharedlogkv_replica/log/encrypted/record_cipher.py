@@ -13,8 +13,11 @@ fields of `Entry`. Cipher and hash have separate keys, which `topic_keys.derive`
 Only the first key, and the keys that it has announced, are valid. A later key is announced in two ways:
 
 - A record under the first key precedes its first use. So a replica can tell a missing key from a forgery.
-- Each of its salts begins with an *endorsement*, which only a holder of the first key can compute. So its records are
-  also valid for a reader that begins in the middle, and after a loss. Release 0.4.0 writes no endorsements.
+- Each salt begins with an *endorsement* of its key, which only a holder of the first key can compute. So records are
+  also valid for a reader that begins in the middle, and after a loss.
+
+Release 0.4.0 writes no endorsements, and trusts each key in the folder. So does a replay of its records behind a gap,
+which may hide an announcement. This ends at the first endorsed record.
 
 Reading never removes a record, because a gap would look like compaction:
 
@@ -43,7 +46,7 @@ from cryptography.exceptions import InvalidTag
 from sharedlogkv.inputs.topic_keys import derive
 from sharedlogkv_replica.core.keys import ANNOUNCEMENT_PREFIX, ENCRYPTED_PREFIX, PREAMBLE_PREFIX, is_reserved
 from sharedlogkv_replica.core.records import BARRIER_KEY, Batch, Entry, LogRecord, OriginList
-from sharedlogkv_replica.errors import LogUnavailable
+from sharedlogkv_replica.errors import EncryptionKeyMissing
 from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.displacements import Displacements
 from sharedlogkv_replica.log.encrypted.preamble import GUARDS, TAG_BYTES, Naming, is_preamble
@@ -54,7 +57,7 @@ logger = logging.getLogger(__name__)
 
 CIPHER_PURPOSE: Final = b"slkv records"
 HASH_PURPOSE: Final = b"slkv names "  # followed by the tag
-ENDORSEMENT_PURPOSE: Final = b"slkv endorses "  # followed by the tag, and the id of the later key
+ENDORSEMENT_PURPOSE: Final = b"slkv endorses "  # followed by the tag, and the first 5 bytes of the key's ciphertexts
 
 GROWTH_BYTES: Final = 104
 """Upper bound of the bytes that encryption adds to a record."""
@@ -82,11 +85,9 @@ def _build_key_prefix(key: KeyLabel) -> bytes:
     return (b"\x01" + bytes.fromhex(key.id))[:_SALT_AT]
 
 
-def _endorse(keyring: Keyring, naming: Naming, key: KeyLabel) -> bytes:
-    """Return the beginning of each salt of `key`. It is empty for the first key, so all its salts pass."""
-    if key.id == naming.first_key.id:
-        return b""
-    purpose = ENDORSEMENT_PURPOSE + naming.tag + key.id.encode()
+def _endorse(keyring: Keyring, naming: Naming, key_prefix: bytes) -> bytes:
+    """Return the beginning of each salt of the key whose ciphertexts begin with `key_prefix`."""
+    purpose = ENDORSEMENT_PURPOSE + naming.tag + key_prefix
     return derive(keyring.get_secret(naming.first_key), purpose)[:_ENDORSEMENT_BYTES]
 
 
@@ -105,13 +106,14 @@ class Encrypter:
         self._name_prefix = ENCRYPTED_PREFIX + naming.tag
         self._cipher_key = derive(keyring.get_secret(key), CIPHER_PURPOSE)
         self._key_prefix = _build_key_prefix(key)
-        self._endorsement = _endorse(keyring, naming, key)
-        self._announcer: Encrypter | None = Encrypter(keyring, naming, naming.first_key) if self._endorsement else None
+        self._endorsement = _endorse(keyring, naming, self._key_prefix)
+        is_later = key.id != naming.first_key.id
+        self._announcer: Encrypter | None = Encrypter(keyring, naming, naming.first_key) if is_later else None
         self._salt_records = salt_records
         self._draw_salt()
 
     def _draw_salt(self) -> None:
-        salt = self._endorsement + os.urandom(SALT_BYTES - len(self._endorsement))
+        salt = self._endorsement + os.urandom(SALT_BYTES - _ENDORSEMENT_BYTES)
         self._salted_prefix = self._key_prefix + salt
         self._encrypt: _Gcm = derive_gcm(self._cipher_key, salt).encrypt
         self._left_records = self._salt_records
@@ -151,6 +153,7 @@ class Decrypter:
         first_key: announces the other keys. With None, all of `Keyring.list_candidates` count.
         announced: the keys that the log is known to announce in records, by id, the newest last.
         used_keys: the keys of all authentic records so far, by id. The log may have lost their announcements.
+        is_behind_gap: True while a replay may have missed an announcement.
         has_guards: False if the log may lack a guard of its preamble.
     """
 
@@ -160,19 +163,26 @@ class Decrypter:
         self._name_prefix = ENCRYPTED_PREFIX + tag
         self._name_form = re.compile(re.escape(self._name_prefix) + b"[A-Za-z0-9+/]{%d}" % _HASH_CHARACTERS)
         self._ciphers: dict[bytes, _Gcm] = {}  # by key prefix and salt
-        self._refused_ids: set[str] = set()  # of loaded keys whose records have come without an announcement
         self.first_key = first_key
         self.announced: Final[dict[str, KeyLabel]] = {}
         self.used_keys: Final[dict[str, KeyLabel]] = {}
-        self.has_guards = False
+        self.is_behind_gap = self.has_guards = False
+        self._has_endorsed = False  # since `begin_replay`
+
+    def begin_replay(self) -> None:
+        """Forget which records were endorsed, because the log is read from its beginning."""
+        self._has_endorsed = False
+        self._ciphers.clear()
+
+    @property
+    def _trusts_folder(self) -> bool:
+        return self.is_behind_gap and not self._has_endorsed
 
     def decrypt(self, batch: Batch, counters: LogCounters, displacements: Displacements | None = None) -> Batch:
         """Return the plain form of a batch. With `displacements`, also note and log the forged records.
 
         Raises:
-            EncryptionKeyMissing: the log has announced a key that is not loaded.
-            LogUnavailable: a key is announced after its first use. Release 0.4.0 does this if the log has lost the
-                first announcement. A replay then begins again. A complete map goes on, and relies on the digests.
+            EncryptionKeyMissing: a valid key is not loaded.
         """
         records: list[LogRecord] = []
         forged_offsets: list[int] = []
@@ -186,8 +196,8 @@ class Decrypter:
                 if (value is None) == (stored_value is None):  # otherwise a forger has moved the ciphertext
                     if key.startswith(ANNOUNCEMENT_PREFIX):
                         self.note_announcement(value)
-                    if displacements is not None and displacements.by_name:
-                        displacements.note_authentic(name, offset)
+                    if displacements is not None and (displacements.is_in_use or key == name):
+                        displacements.note_authentic(name, offset, is_deleted=key == name)
                     records.append((offset, key, value, rev))
                     collected.add(user, time_ms, origins[at].logged_ms)
                     continue
@@ -202,15 +212,12 @@ class Decrypter:
                 if name is not None and self._name_form.fullmatch(name):
                     forged_names += 1
                     if displacements is not None:
-                        displacements.note_forged(name, offset, origins[at].logged_ms)
+                        displacements.note_forged(name, offset, origins[at].logged_ms, may_be_real=self._trusts_folder)
         counters.forged_records += len(forged_offsets)
         counters.forged_replacements += forged_names
         if forged_offsets and displacements is not None:
             fields = {"records": len(forged_offsets), "offsets": forged_offsets[:_LOGGED_OFFSETS]}
             logger.warning("left out records that are not authentic", extra=fields)
-        if displacements is not None and self._refused_ids and not self._refused_ids.isdisjoint(self._keyring.needed):
-            self._refused_ids.clear()
-            raise LogUnavailable("the log announces a key after its first use; the replica tries again")
         return Batch(records, batch.position, batch.timestamp_ms, collected.origins, batch.ends_with_damage)
 
     def note_announcement(self, value: bytes | None) -> None:
@@ -235,28 +242,32 @@ class Decrypter:
             return None
 
     def _decrypt_with_new_salt(self, name: bytes, ciphertext: bytes) -> bytes | None:
-        """Return the plaintext, and keep its cipher; None unless its key is loaded and valid. Raises `InvalidTag`."""
-        salt = ciphertext[_SALT_AT:_IV_AT]
-        for key in self._keyring.loaded.values():
-            if ciphertext.startswith(_build_key_prefix(key)) and self._is_valid(key, salt):
-                decrypt: _Gcm = derive_gcm(derive(self._keyring.get_secret(key), CIPHER_PURPOSE), salt).decrypt
-                plaintext = decrypt(ciphertext[_IV_AT:_BODY_AT], ciphertext[_BODY_AT:], name)
-                if len(self._ciphers) >= CACHED_SALTS:
-                    self._ciphers.clear()
-                self._ciphers[ciphertext[:_IV_AT]], self.used_keys[key.id] = decrypt, key
-                if self.first_key is not None:
-                    self._keyring.needed.setdefault(key.id, key)
-                return plaintext
-        return None
-
-    def _is_valid(self, key: KeyLabel, salt: bytes) -> bool:
-        if self.first_key is None:
-            return key in self._keyring.list_candidates()
-        endorsement = _endorse(self._keyring, Naming(self.first_key, self._tag), key)
-        if key.id in self._keyring.needed or salt.startswith(endorsement):
-            return True
-        self._refused_ids.add(key.id)
-        return False
+        """Return the plaintext, and keep its cipher; None unless its key is valid. Raises `InvalidTag`."""
+        key_prefix, salt, first_key = ciphertext[:_SALT_AT], ciphertext[_SALT_AT:_IV_AT], self.first_key
+        is_endorsed = first_key is not None and salt.startswith(
+            _endorse(self._keyring, Naming(first_key, self._tag), key_prefix)
+        )
+        if is_endorsed:
+            keys = list(self._keyring.loaded.values())
+        elif first_key is None or self._trusts_folder:
+            keys = self._keyring.list_candidates()
+        else:
+            keys = list(self._keyring.needed.values())
+        key = next((each for each in keys if _build_key_prefix(each) == key_prefix), None)
+        if key is None or key.id not in self._keyring.loaded:
+            if is_endorsed:  # and the log has lost its announcement
+                problem = f"the topic needs a key whose id begins with {key_prefix[1:].hex()}"
+                raise EncryptionKeyMissing(f"{problem}; add all earlier keys")
+            return None
+        decrypt: _Gcm = derive_gcm(derive(self._keyring.get_secret(key), CIPHER_PURPOSE), salt).decrypt
+        plaintext = decrypt(ciphertext[_IV_AT:_BODY_AT], ciphertext[_BODY_AT:], name)
+        if len(self._ciphers) >= CACHED_SALTS:
+            self._ciphers.clear()
+        self._ciphers[ciphertext[:_IV_AT]], self.used_keys[key.id] = decrypt, key
+        if first_key is not None:
+            self._has_endorsed |= is_endorsed
+            self._keyring.require(key)
+        return plaintext
 
 
 def has_preamble(batch: Batch) -> bool:

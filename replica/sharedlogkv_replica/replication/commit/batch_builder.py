@@ -138,7 +138,7 @@ class BatchBuilder:
         elif skips:
             planner.entries.extend(self._fill_lost_offsets() if term is None else self._skip_lost_revisions(planner))
         elif is_writer and term is not None and not is_map_behind and (own := self._plan_own_records()):
-            planner.add_own_records(own)
+            planner.add_own_records(own, repeats=bool(self._state.displacements.by_name))
         elif term is not None and self.digest_writer.needs_heartbeat:
             is_due = True
         elif not is_map_behind:

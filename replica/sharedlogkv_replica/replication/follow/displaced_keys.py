@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 import itertools
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import Final
 
 from sharedlogkv_replica.aio import long_work
@@ -35,17 +35,22 @@ async def look_up_keys(log: SharedLog, state: AppliedState) -> None:
 
     The map may change meanwhile, because each change of a key ends the displacement of its name.
     """
-    displaced, evidence = log.displacements.by_name, state.evidence
+    displaced = log.displacements.by_name
     wanted = {name: each for name, each in displaced.items() if each.key is None and each.offset < state.position}
-    for keys in _slice_keys(state.store) if wanted else ():
-        for key in keys:
-            if (displacement := wanted.pop(log.hide_name(key), None)) is not None:
-                displacement.key = key
+    found = await find_keys(log, state, wanted)
+    for name, displacement in wanted.items():
+        displacement.key = found.get(name, b"")
+
+
+async def find_keys(log: SharedLog, state: AppliedState, names: Collection[bytes]) -> dict[bytes, bytes]:
+    """Return the keys of the map that have these names, by name. If the map is dropped, some are missing."""
+    found, evidence = dict[bytes, bytes](), state.evidence
+    for keys in _slice_keys(state.store) if names else ():
+        found |= {name: key for key in keys if (name := log.hide_name(key)) in names}
         await long_work.take_turn()
-        if not wanted or state.evidence is not evidence:  # the map was dropped
-            return
-    for displacement in wanted.values():
-        displacement.key = b""
+        if len(found) == len(names) or state.evidence is not evidence:
+            break
+    return found
 
 
 def _slice_keys(store: Store) -> Iterator[list[bytes]]:

@@ -18,7 +18,7 @@ Records become visible in steps, so that reads only see states that the log went
 | event | next |
 |---|---|
 | the log is unreachable or refuses to be read, after the replay | reads are served, and the reader continues |
-| the log announces a key that is not loaded, after the replay | the same, but `/readyz` fails, and a leader resigns |
+| the log announces a key that is not loaded, after the replay | the same, but watches end, and a leader resigns |
 | the next records were deleted with the log's beginning, after the replay | the reader continues behind them |
 | the log has its beginning again, and the map has skipped it | the run ends |
 | too many records are held back (`held_batches.py`) | NotReady; a replay continues from the map's position |
@@ -468,6 +468,8 @@ class Follower:
                 self._read_failed_at = clock.monotonic()
                 self._begin_outage("read", error)
                 self._gate.drop_held()
+                if isinstance(error, EncryptionKeyMissing):  # other replicas have the events
+                    self.state.recorder.watches.map_lost()
             await asyncio.sleep(backoff)
             backoff = min(backoff * 2, LAST_BACKOFF_SECONDS)
 

@@ -63,7 +63,7 @@ class LoadShedder:
         """
         follower, limit = self._follower, self._limit_seconds
         lag_seconds = follower.lag_seconds(clock.unix_ms())
-        if not follower.state.readiness.ready or follower.state.evidence.detachment is not None:
+        if not follower.state.readiness.ready or follower.state.evidence.detachment is not None or follower.key_problem:
             self._has_been_current = False
         elif lag_seconds < limit * SHEDDING_BEGINS_AT:
             self._has_been_current = True

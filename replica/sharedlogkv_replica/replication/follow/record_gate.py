@@ -17,7 +17,7 @@ from sharedlogkv_replica.core.reads.completeness import MAX_YOUNG_SECONDS, MIN_C
 from sharedlogkv_replica.core.records import BARRIER_KEY, START, Batch, Position
 from sharedlogkv_replica.errors import LogTruncated, TopicEncrypted
 from sharedlogkv_replica.log.base import LogDescription, SharedLog
-from sharedlogkv_replica.replication.follow.displaced_keys import look_up_keys
+from sharedlogkv_replica.replication.follow.displaced_keys import find_keys, look_up_keys
 from sharedlogkv_replica.replication.follow.held_batches import HeldBatches
 from sharedlogkv_replica.replication.follow.log_monitor import RESCUE_ADVICE
 from sharedlogkv_replica.replication.state.applied_state import AppliedState, read_moment
@@ -51,6 +51,7 @@ class RecordGate:
         self._at_start = copy(log.counters)  # the counters at the start of this run
         self._deleted_at_start = 0  # `deleted_unread_offsets` at the start of this run
         self._old_forgeries = 0  # `forged_records` that are no longer reported
+        self._has_missed_deletion = False  # True once `judge_forgeries` has raised
         self._keeps_last_copy = False  # True once this run has decided to keep a map that may lack deletions
         self.required_end = START
         self.has_had_map = False
@@ -117,17 +118,28 @@ class RecordGate:
         self._deleted_at_start = self._log.counters.deleted_unread_offsets
 
     async def judge_forgeries(self, description: LogDescription) -> None:
-        """At the end of a replay, note the displaced records that compaction may have removed before it read them."""
+        """At the end of a replay, note the displaced records that compaction may have removed before it read them.
+
+        Raises:
+            LogTruncated: compaction has removed a displaced deletion during the replay. This is raised only once,
+                because a writer of the topic can cause the same signs.
+        """
         state, displaced = self._state, self._log.displacements.by_name
         self._old_forgeries = self._log.counters.forged_records - len(displaced)
+        deleted_names = set(self._log.displacements.deleted_names)
+        self._log.displacements.deleted_names.clear()
         await look_up_keys(self._log, state)
         if state.completeness.gapless_from == START:
             return
+        if not self._has_missed_deletion and await find_keys(self._log, state, deleted_names):
+            self._has_missed_deletion = True
+            raise LogTruncated("compaction has removed a deletion during the replay, because of a forged record")
         now_ms = max(clock.unix_ms(), state.parts.lag.applied_ms)
         young_ms = min(description.compaction_lag_seconds, MAX_YOUNG_SECONDS) * 1000
         for each in displaced.values():
             is_young = description.has_clock and each.logged_ms > now_ms - young_ms
-            each.may_be_lost = not (each.key or is_young or each.offset < state.evidence.accepted_at)
+            is_in_doubt = each.may_be_real or not (each.key or is_young)
+            each.may_be_lost = is_in_doubt and each.offset > state.evidence.accepted_at
         if self._log.displacements.may_lack_records:
             state.evidence.has_skipped_records = state.evidence.may_lack_displaced = True
 
@@ -156,10 +168,19 @@ class RecordGate:
             self._deleted_at_start = counters.deleted_unread_offsets  # the leader's map has these records already
         evidence.has_skipped_records = is_damaged or counters.deleted_unread_offsets > self._deleted_at_start
         self._state.completeness.add(batch, now, is_damaged=self._state.has_skipped_records)
+        if self.has_had_map and self._log.displacements.is_in_use:
+            self._check_displaced_deletions()
         if batch.records:
             self.record_read_at = now.monotonic
             if not all(_is_periodic(key, value) for _, key, value, _ in batch.records):
                 idle.note_activity()
+
+    def _check_displaced_deletions(self) -> None:
+        """Doubt a complete map if compaction may have replaced a deletion that it has not read."""
+        displacements, completeness, position = self._log.displacements, self._state.completeness, self._state.position
+        has_signs = bool(displacements.deleted_names) or displacements.forged_at >= position
+        completeness.may_lack_deletions |= has_signs and completeness.intact_from > position
+        displacements.deleted_names.clear()
 
     @property
     def may_need_replay(self) -> bool:
@@ -176,8 +197,8 @@ class RecordGate:
         await self._check_beginning()
         if not self._state.evidence.decide().is_last_copy:
             raise LogTruncated(
-                "offsets are missing after an outage that was longer than the log keeps deletions, so the map may have "
-                "missed a deletion"
+                "offsets are missing after an outage, and the log may no longer have a deletion among them, so the map "
+                "may have missed it"
             )
         self._keeps_last_copy = True
 

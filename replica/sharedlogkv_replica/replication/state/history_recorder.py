@@ -69,6 +69,7 @@ class HistoryRecorder:
         self._may_lack_records = False  # the map has crossed a gap, and is not complete yet
         self._awaits_header = False  # no batch header has followed this gap yet
         self._store_id: str | None = None
+        self._is_repeating = False  # by the last batch header
         self._needs_check = False
         self._check: HistoryCheck | None = None
         self._work = WorkQueue()
@@ -149,14 +150,15 @@ class HistoryRecorder:
         deletions, new_oldest_revision = self.history.deletions, None
         for offset, record in control:
             if isinstance(record, BatchHeader):
-                header_revision = record.revision
+                header_revision, self._is_repeating = record.revision, record.repeats
             elif isinstance(record, OffsetNumbering):
                 header_revision = new_oldest_revision = Revision(offset + 1)
                 deletions.begin_at(new_oldest_revision)
             elif isinstance(record, Restore):
-                new_oldest_revision = header_revision
                 deletions.begin_at(Revision(record.revision))
-                self.watches.map_lost()
+                if not self._is_repeating:
+                    new_oldest_revision = header_revision
+                    self.watches.map_lost()
             elif isinstance(record, RevisionSkip):
                 new_oldest_revision = record.revision if revisions.is_numbered_by_leader else Revision(offset + 1)
                 deletions.begin_at(new_oldest_revision)

@@ -125,7 +125,9 @@ class Watches:
             NotReady: the map was dropped.
         """
         if watch.has_lost_map:
-            raise NotReady("the replica reads the log again; continue the watch at another replica")
+            raise NotReady(
+                "the replica reads the log again, or lacks an encryption key; continue the watch at another replica"
+            )
         try:
             changes, reached = self._feeds.read(watch)
         except HistoryGone:

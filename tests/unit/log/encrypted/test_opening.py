@@ -9,9 +9,8 @@ from sharedlogkv.inputs.topic_keys import derive_key_id, parse_key
 from sharedlogkv_replica.config import parse_config
 from sharedlogkv_replica.core.records import BARRIER, Entry
 from sharedlogkv_replica.errors import ConfigError, EncryptionKeyMissing, LogRefused, LogUnavailable, TopicNotEncrypted
-from sharedlogkv_replica.log.encrypted.log import NOISE_LIMIT_RECORDS, EncryptedLog
+from sharedlogkv_replica.log.encrypted.log import EncryptedLog
 from sharedlogkv_replica.log.encrypted.preamble import GUARDS, Naming, build_preamble
-from sharedlogkv_replica.log.encrypted.record_cipher import build_announcement
 from sharedlogkv_replica.log.keyring import KeyLabel, Keyring
 from tests.support.log.encrypted import PREAMBLE_RECORDS, build_key, forge_record, write_keys
 from tests.support.log.memory import FaultyLog, MemoryBroker
@@ -243,25 +242,58 @@ async def test_noise_in_front_of_the_first_remaining_record_stops_no_start(broke
 
 
 @pytest.mark.asyncio
-@pytest.mark.parametrize("records", [2, 2 * NOISE_LIMIT_RECORDS])
-async def test_a_compacted_plain_log_is_refused(broker, open_with, records):
-    broker.append([Entry(b"%d" % number, b"") for number in range(records)])
+async def test_a_compacted_plain_log_is_refused_and_searched_only_once(broker, tmp_path, monkeypatch):
+    broker.append([Entry(b"%d" % number, b"") for number in range(10)])
     broker.lose_between(0, 1)
-    with pytest.raises(TopicNotEncrypted):
-        await open_with("a")
+    inner, starts = FaultyLog(broker), []
+    monkeypatch.setattr(inner, "scan", lambda start, scan=inner.scan: starts.append(start) or scan(start))
+    log = EncryptedLog(inner, Keyring(write_keys(tmp_path, "a"), "a"))
+    for _ in range(2):
+        with pytest.raises(TopicNotEncrypted):
+            await log.open()
+    assert starts == [0, 1, 0]
 
 
 @pytest.mark.asyncio
-async def test_a_key_of_release_0_4_is_valid_if_its_only_announcement_follows_its_records(broker, open_with):
-    """That release writes no endorsement, and repeats an announcement that the log has lost."""
+async def test_no_amount_of_noise_makes_an_encrypted_log_plain(broker, open_with):
+    log = await open_with("a")
+    first = broker.append([Entry(b"%d" % number, b"") for number in range(12_000)])
+    await append(log, Entry(b"key", b"1"))
+    broker.delete_before(first)
+    assert await read_values(await open_with("a")) == [b"1"]
+
+
+@pytest.mark.asyncio
+@pytest.mark.parametrize(
+    ("has_gap", "has_endorsed", "is_trusted"), [(True, False, True), (False, False, False), (True, True, False)]
+)
+async def test_records_of_release_0_4_need_no_announcement_behind_a_gap(
+    broker, open_with, has_gap, has_endorsed, is_trusted
+):
     log = await open_with("b", "a")
+    broker.skip(has_gap)
+    if has_endorsed:
+        await append(log, Entry(b"other", b""))
     broker.append([forge_record("b", log.hide_name(b"key"), Entry(b"key", b"1"))])
-    assert await read_values(log) == []
-    await append(log, build_announcement(label_of("b")))
-    with pytest.raises(LogUnavailable, match="after its first use"):
-        await read_values(log)
-    await log.open()
-    assert await read_values(log) == [b"1"]
+    assert await read_values(await open_with("b", "a")) == [b"1"] * is_trusted
+
+
+@pytest.mark.asyncio
+async def test_a_record_of_release_0_4_under_an_unknown_key_may_be_real(broker, open_with):
+    name = (await open_with("a")).hide_name(b"key")
+    broker.skip(1)
+    broker.append([forge_record("b", name, Entry(b"key", b"1"))])
+    log = await open_with("a")
+    assert (await read_values(log), log.displacements.by_name[name].may_be_real) == ([], True)
+
+
+@pytest.mark.asyncio
+async def test_a_file_that_no_longer_has_a_key_is_reported_before_a_restart_fails(open_with, tmp_path):
+    log = await open_with("a")
+    (tmp_path / "a" / "a").rename(tmp_path / "a" / "previous")
+    (tmp_path / "a" / "a").write_text("0" * 32)
+    log.keyring.load()
+    assert ("is no key" in log.keyring.problem, log.keyring.has_last_copy) == (True, False)
 
 
 @pytest.mark.asyncio

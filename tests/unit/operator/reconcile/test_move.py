@@ -203,6 +203,19 @@ async def test_a_topic_that_a_failed_attempt_has_begun_in_plain_is_not_used_for_
 
 
 @in_virtual_time
+async def test_a_decrypting_move_that_gets_its_encryption_back_says_how_to_go_on():
+    cluster = ModelCluster()
+    async with cluster.run(encryption=ENCRYPTION):
+        cluster.arm({})
+        cluster.commit(encryption=None, topic=RENAME)
+        await cluster.wait_until(lambda: cluster.has_condition("Decrypted"), "the warning")
+        cluster.commit(encryption=ENCRYPTION)
+        await cluster.wait_until(lambda: "name another" in cluster.problem, "the advice")
+        await move(cluster, topic={**RENAME, "name": "demo.third"})
+        assert cluster.status["encryption"]["key"] == ENCRYPTION["key"]
+
+
+@in_virtual_time
 async def test_a_pause_during_the_copy_waits_until_the_store_takes_writes_again(monkeypatch):
     cluster, load_page = ModelCluster(), ModelReplica.load_page
 
