@@ -45,17 +45,16 @@ async def join(store, *keys, start_from="log"):
 
 
 async def read_answer(replica, target):
-    """Return the JSON objects of an answer, which may be streamed."""
+    """Return the items or events of an answer, which may be streamed."""
     client = await replica.connect()
     reply = await client.ask("GET", target)
     if reply.header("transfer-encoding") is None:
-        return [reply.json]
+        return reply.json["items"]
     stream, lines = WatchStream(client, reply), []
     while (line := await stream.read_until(b"\n")) is not None:
         lines.append(json.loads(line))
     assert not any("error" in line for line in lines), lines
-    progress = {"end", "position", "newestTime"}
-    return [{name: line[name] for name in line.keys() - progress} for line in lines if line.keys() - progress]
+    return [each for line in lines for each in (*line.get("items", ()), *line.get("events", ()))]
 
 
 def quick(script=None, **options):
