@@ -3,13 +3,15 @@
 import asyncio
 import random
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from sharedlogkv_replica.core.keys import ENCRYPTED_PREFIX
 from sharedlogkv_replica.core.records import BARRIER_KEY, Entry
+from sharedlogkv_replica.errors import ReplicaError
 from sharedlogkv_replica.log.encrypted.preamble import GUARDS, TAG_BYTES
-from tests.simulation.faults import Breakage, Nemesis, stop, transfer
+from tests.simulation.faults import Breakage, Nemesis, stop
 from tests.simulation.store import Replica
 from tests.simulation.world.log import Broker
 from tests.support.log.encrypted import forge_record, write_keys
@@ -22,7 +24,7 @@ _MOST_FORGED_RECORDS: Final = 12
 
 
 async def change_key(nemesis: Nemesis, victim: Replica) -> None:
-    """The victim starts with a new key, and may become the leader. The others get the key sooner or later."""
+    """The victim starts with a new key, and is asked to lead. The others get the key sooner or later."""
     store, chance = nemesis.store, nemesis.chance
     name = _add_key(victim.options["encryption-keys-dir"].with_name("all"))
 
@@ -33,10 +35,13 @@ async def change_key(nemesis: Nemesis, victim: Replica) -> None:
     async def start_with_key() -> None:
         write_keys(victim.options["encryption-keys-dir"], name)
         await stop(nemesis, victim)
-        await asyncio.sleep(1)
+        await asyncio.sleep(1.5)
         for leader in [each for each in nemesis.free_replicas if each.has_term]:
-            with nemesis.holding(leader):
-                await transfer(nemesis, leader)
+            leader.process.create_task(hand_over(leader))
+
+    async def hand_over(leader: Replica) -> None:
+        with suppress(ReplicaError):
+            await leader.app.replica.transfer(victim.name)
 
     await asyncio.gather(start_with_key(), *map(deliver, store.replicas))
     await asyncio.sleep(3)  # each replica reads its folder, and then the log

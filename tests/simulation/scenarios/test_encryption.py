@@ -119,8 +119,11 @@ async def test_a_start_from_a_peer_needs_every_key_that_the_topic_has_had(store)
         await put(store.replicas[0], f"key{number}")
     give_keys(lacking := store.add_replica(), "first", "third")
     await assert_refuses(lacking, "EncryptionKeyMissing", "'second'")
+    give_keys(outdated := store.add_replica(), "first", "second")
+    await assert_refuses(outdated, "EncryptionKeyMissing", "'third'")
 
     give_keys(lacking, "second")
+    give_keys(outdated, "third")
     give_keys(new := store.add_replica(), "first", "second", "third")
     await store.start()
     assert (await new.status())["start"]["source"] == "peer"

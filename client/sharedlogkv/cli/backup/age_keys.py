@@ -114,7 +114,7 @@ def _has_small_order(recipient: str) -> bool:
 
 
 def parse_identities(content: bytes, *, source: str) -> tuple[str, ...]:
-    """Return the X25519 keys in a file of identities. Post-quantum keys, and those of plugins and of SSH, are skipped.
+    """Return the X25519 keys in a file of identities. Post-quantum, plugin and SSH keys are skipped.
 
     Raises:
         CommandFailed: the file has no private key of any kind, or a damaged one.

@@ -20,6 +20,7 @@ from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.control_records import BATCH_HEADER_KEY, BatchHeader, decode_control_record
 from sharedlogkv_replica.core.digests import Donor
 from sharedlogkv_replica.core.records import Batch, Position
+from sharedlogkv_replica.errors import EncryptionKeyMissing
 from sharedlogkv_replica.log.base import SharedLog
 
 TAIL_OFFSETS: Final = 256
@@ -75,7 +76,7 @@ async def find_donors(log: SharedLog, *, log_id: str | None, beginning: Position
     loop = asyncio.get_running_loop()
     last_deadline = loop.time() + SEARCH_SECONDS
     async with contextlib.aclosing(batches):
-        with contextlib.suppress(TimeoutError):
+        with contextlib.suppress(TimeoutError, EncryptionKeyMissing):  # a replay tells the name of a missing key
             async with asyncio.timeout_at(last_deadline) as timeout:
                 async for batch in batches:
                     headers.add(batch)
