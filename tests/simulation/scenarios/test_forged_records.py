@@ -7,7 +7,9 @@ from sharedlogkv_replica.core.control_records import Restore, RestorePhase, enco
 from sharedlogkv_replica.core.keys import ENCRYPTED_PREFIX
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.log import displacements
+from sharedlogkv_replica.log.encrypted.log import EncryptedLog
 from sharedlogkv_replica.log.encrypted.preamble import GUARDS
+from sharedlogkv_replica.log.keyring import Keyring
 from tests.chaos.replicas import ETCD_PORT
 from tests.integration.http.watch_stream import WatchStream, changes_of, open_watch
 from tests.simulation.scenarios.scenario import find_roles, scenario
@@ -15,6 +17,7 @@ from tests.simulation.scenarios.test_access_after_loss import close_store
 from tests.simulation.scenarios.test_encryption import encrypted, give_keys, list_needed, start_with_lock
 from tests.simulation.scenarios.test_last_copy import get, post, put
 from tests.support.log.encrypted import forge_record
+from tests.support.log.memory import FaultyLog
 from tests.support.replica.accounts import basic
 
 COMPLETE = {"lastCopy": False, "complete": True, "detached": False}
@@ -115,14 +118,15 @@ async def test_the_leader_repeats_a_displaced_key_with_its_version_lease_and_tim
     for value in ("1", "2" * 5000):
         await put(leader, f"session?lease={lease}", value)
     assert (await put(leader, "gone"), (await leader.ask("DELETE", "/v1/kv/gone")).status) == (204, 204)
-    targets = ("/v1/changes?prefix=", "/v1/past?at=4&prefix=", "/v1/kv", "/v1/kv?revision=3")
+    targets = ("/v1/changes?prefix=", "/v1/past?at=4&prefix=", "/v1/past?at=6&prefix=", "/v1/kv", "/v1/kv?revision=3")
     before = [await read_answer(leader, target) for target in targets]
     assert all("ada" in repr(answer) for answer in before), before
     watch = await open_watch(await follower.connect(), "prefix=&consistency=linearizable")
-    revision = watch.revision
+    revision, term = watch.revision, leader.app.replica.state.term
 
     delete_all_names(store)
     await asyncio.sleep(5)
+    assert (leader.has_term, follower.app.replica.state.term) == (True, term)
     for each in (leader, follower, await join(store), await join(store, start_from="peer")):
         assert [await read_answer(each, target) for target in targets] == before
     await put(leader, "next")
@@ -168,6 +172,31 @@ async def test_a_write_that_follows_the_forgery_is_not_overwritten_by_the_repeat
     await compact(store)
     assert await (await join(store)).items() == items
     assert [items[f"key{number}"][1] for number in range(3)] == ["39", "37", "38"]
+
+
+@quick
+async def test_a_replica_donates_its_history_after_a_large_value_was_repeated_and_replaced(store):
+    (leader,) = await start_with_lock(store, 1)
+    await put(leader, "lock", "x" * 50_000)
+    store.broker.append([Entry(name_of(leader), None)])
+    await asyncio.sleep(3)
+    await put(leader, "lock", "bob")
+    new = await join(store, start_from="peer")
+    assert (await new.status())["start"]["source"] == "peer"
+
+
+@quick
+async def test_a_leader_keeps_an_unreadable_record_that_release_0_4_may_have_written(store):
+    log = EncryptedLog(FaultyLog(store.broker), Keyring(give_keys(replica := store.add_replica(), "first"), "first"))
+    await log.open()
+    store.broker.skip(1)  # it may have been the announcement
+    record = forge_record("second", log.hide_name(b"lock"), Entry(b"lock", b"ada"))
+    store.broker.append([record])
+    await store.start()
+    await compact(store)
+    assert (await replica.warnings())[0] == "LogDamaged"
+    replica.kill()
+    assert await get(await join(store, "second", "first")) == "ada"
 
 
 @quick
@@ -258,6 +287,7 @@ async def test_without_a_leader_the_replicas_keep_the_last_copy_until_a_client_w
     for each in (old, await join(store)):
         assert (await get(each), (await each.status())["map"]["lastCopy"]) == ("ada", True)
         assert await each.warnings() == ["RecordDisplaced", "ForgedRecords"]
+        assert "forged records" in each.app.replica.donor.refusal
     await compact(store)
     late = await join(store)
     assert (await get(late), (await late.status())["map"]["complete"]) == (404, False)
@@ -282,6 +312,7 @@ async def test_a_key_that_is_displaced_while_no_replica_runs_is_a_loss_that_a_pe
     await asyncio.sleep(20)
     assert (await cold.warnings())[0] == "LogDamaged"
     assert not (await cold.status())["map"]["complete"]
+    assert [record[2:] for record in store.broker.records if record[1] == name] == [(None, None)], "the sign stays"
 
     await post(cold, "/loss/accept")
     await asyncio.sleep(20)

@@ -314,3 +314,13 @@ async def test_a_key_is_not_announced_in_a_batch_without_room(broker, open_with)
     log = await open_with("a", "b")
     await append(log, Entry(b"key", bytes(1780)))
     assert await read_values(await open_with("a")) == [bytes(1780)]
+
+
+@pytest.mark.asyncio
+async def test_an_append_ends_a_displacement_before_the_reader_has_it(broker, open_with):
+    log = await open_with("a")
+    broker.append([Entry(log.hide_name(b"key"), None)])
+    await read_values(log)
+    assert list(log.displacements.by_name) == [log.hide_name(b"key")]
+    await append(log, Entry(b"key", b"1"))
+    assert log.displacements.by_name == {}
