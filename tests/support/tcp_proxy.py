@@ -37,6 +37,7 @@ class TcpProxy:
         hold_requests: while True, the proxy holds all data from clients. A connection that has sent data meanwhile
             stays held, also after the client has closed it. `deliver_held` delivers the data.
         lose_answers_to: number of a request (API key) whose answers are dropped; None to drop none.
+        connections_to_spare: number of further connections that get these answers nevertheless.
         answers_to_cut: number of answers still to drop, each by closing its connection. Works with any protocol.
         is_closing: while True, the proxy closes each new connection at once.
         connections_to_freeze: number of new connections whose data is still to be dropped.
@@ -49,6 +50,8 @@ class TcpProxy:
         self._passages: list[_Passage] = []
         self.hold_requests = False
         self.lose_answers_to: int | None = None
+        self.connections_to_spare = 0
+        self._spared: list[_Passage] = []
         self.answers_to_cut = 0
         self.is_closing = False
         self.connections_to_freeze = 0
@@ -149,6 +152,12 @@ class TcpProxy:
         if not passage.holds:
             passage.to_server.close()
 
+    def _spares(self, passage: "_Passage") -> bool:
+        if self.connections_to_spare and not any(each is passage for each in self._spared):
+            self.connections_to_spare -= 1
+            self._spared.append(passage)
+        return any(each is passage for each in self._spared)
+
     async def _forward_answers(self, source: asyncio.StreamReader, passage: _Passage) -> None:
         with contextlib.suppress(ConnectionError):
             while chunk := await source.read(1 << 20):
@@ -156,7 +165,7 @@ class TcpProxy:
                     continue
                 if passage.holds:
                     passage.late_answers += chunk
-                elif passage.request == self.lose_answers_to:
+                elif passage.request == self.lose_answers_to and not self._spares(passage):
                     self.lost_answers += 1
                 elif self.answers_to_cut:
                     self.answers_to_cut -= 1

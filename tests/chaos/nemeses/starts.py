@@ -36,6 +36,7 @@ async def start_slow_replica(scene: Scene) -> str:
     await sessions.write()
     async with _proxy_to_brokers(scene, replica) as (proxy, launcher):
         proxy.lose_answers_to = FETCH
+        proxy.connections_to_spare = int(scene.watch.codec.is_encrypted)  # for the log's first record
         scene.note(f"start {replica.name}, and SIGSTOP it as its replay begins")
         replica.start(launcher=launcher)
         async with _stopping_at_end(scene, replica):
