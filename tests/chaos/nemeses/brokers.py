@@ -70,8 +70,10 @@ async def kill_transaction_coordinator(scene: Scene) -> None:
         victim.signal(signal.SIGKILL)
         await scene.until_disturbed(mark, "a kill")
         await scene.until_new_term(term, "a kill")
-        if await find_coordinator(servers, scene.topic) == broker:
-            raise NoEffect("the coordinator is still on the same broker")
+        # A handover to the partition's zone may have begun the term just before the kill, with the old coordinator.
+        await scene.until_effect(
+            lambda: asyncio.run(find_coordinator(servers, scene.topic)) != broker, "a coordinator on another broker"
+        )
     finally:
         await scene.fault("broker-start", str(broker))
         victim.start()
