@@ -1,7 +1,7 @@
 """The warnings about encryption: encrypted data becomes plain, or a setting of encryption has no effect.
 
-Neither is an error, because scripts for earlier releases must keep working. Each warning goes to standard error at
-once, and later into the member `warnings` of the command's result.
+These cases are not errors, because existing scripts must keep working. Each warning goes to standard error at once,
+and later into the member `warnings` of the command's result.
 """
 
 import os

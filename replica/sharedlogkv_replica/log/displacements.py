@@ -11,8 +11,8 @@ So a name is *displaced* while its newest record is forged. Forged records with 
 
 Until the last step, a replica that has the key has the last copy.
 
-A forged record may also displace a deletion. The leader then has no key, and deletes the name, which changes no map. A
-replica that has missed the real deletion must replay the log (`replication/follow/record_gate.py`).
+A forged record may also displace a deletion. The leader finds no key with that name, so it deletes the name. This
+changes no map. A replica that has missed the real deletion replays the log (`replication/follow/record_gate.py`).
 """
 
 import asyncio
@@ -52,7 +52,7 @@ class Displacements:
         by_name: the displaced names.
         deleted_names: the names whose newest record is a leader's deletion of the name. The follower empties it.
         forged_at: offset of the last displacing record; -1 if there is none.
-        is_in_use: False while there was neither such a record nor such a deletion.
+        is_in_use: True from the first displacing record or deletion of a name on.
         has_overflowed: True if `by_name` has had no room for a name.
         repaired_at: offset of the last record that has ended a displacement; -1 if there is none.
         found: set at each displacing record.

@@ -174,7 +174,7 @@ async def test_a_follower_with_a_new_key_announces_nothing(store):
 
 @encrypted
 async def test_a_leader_that_lacks_a_key_resigns_and_says_so_to_its_clients(store):
-    """A follower of release 0.4.0 announces its key by itself."""
+    """`announcer` stands for a follower of release 0.4.0, which announces a key without leading."""
     leader, follower = await start_with_lock(store)
     announcer = EncryptedLog(FaultyLog(store.broker), Keyring(give_keys(follower, "second"), "second"))
     await asyncio.sleep(3)

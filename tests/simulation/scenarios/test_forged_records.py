@@ -200,6 +200,19 @@ async def test_a_leader_keeps_an_unreadable_record_that_release_0_4_may_have_wri
 
 
 @quick
+async def test_a_leader_with_a_wrong_map_repeats_nothing(store):
+    (leader,) = await start_with_lock(store, 1)
+    state, forged = leader.app.replica.state, Entry(name_of(leader), b"garbage")
+    leader.process.call_soon(state.digest_check.note_damage, "keys")
+    leader.process.call_soon(state.judge)
+    await asyncio.sleep(1)
+    store.broker.append([forged])
+    await asyncio.sleep(10)
+    assert (leader.has_term, (await leader.status())["map"]["lastCopy"]) == (True, True)
+    assert [value for _, name, value, _ in store.broker.records if name == forged.key][-1] == b"garbage"
+
+
+@quick
 async def test_the_largest_value_is_repeated(store):
     store.broker.batch_limit_bytes = 40_000
     (leader,) = await start_with_lock(store, 1)

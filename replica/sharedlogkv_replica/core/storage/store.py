@@ -203,7 +203,7 @@ class Store:
                 old = loader.pop(key) if value is None else loader.put(key, rev, value, packed)
             if old is not None and old[0] == rev and old[1] == value:
                 # A repeat. Keep the old object, because snapshots rely on the map sharing it with the history.
-                value = old[1]  # noqa: PLW2901 # for the event too
+                value = old[1]  # noqa: PLW2901 # the event below must have the same object
                 (data if loader is None else loader).put(key, rev, value, packed)
             if has_sums:
                 added = 0 if value is None else hash_entry(key, rev, value)

@@ -16,8 +16,8 @@ Only the first key, and the keys that it has announced, are valid. A later key i
 - Each salt begins with an *endorsement* of its key, which only a holder of the first key can compute. So records are
   also valid for a reader that begins in the middle, and after a loss.
 
-Release 0.4.0 writes no endorsements, and trusts each key in the folder. So does a replay of its records behind a gap,
-which may hide an announcement. This ends at the first endorsed record.
+Records of release 0.4.0 have no endorsements, and a gap in the offsets may hide their announcement. So from a gap up to
+the first endorsed record, a replay accepts each key in the folder.
 
 Reading never removes a record, because a gap would look like compaction:
 

@@ -50,8 +50,8 @@ class RecordGate:
         self._check_beginning = check_beginning
         self._at_start = copy(log.counters)  # the counters at the start of this run
         self._deleted_at_start = 0  # `deleted_unread_offsets` at the start of this run
-        self._old_forgeries = 0  # `forged_records` that are no longer reported
-        self._has_missed_deletion = False  # True once `judge_forgeries` has raised
+        self._old_forgeries = 0  # number of forged records that the warning leaves out
+        self._has_missed_deletion = False  # True once a replay was repeated for a displaced deletion
         self._keeps_last_copy = False  # True once this run has decided to keep a map that may lack deletions
         self.required_end = START
         self.has_had_map = False
@@ -82,7 +82,7 @@ class RecordGate:
     def forgery_problem(self) -> str:
         """The number of forged records that this run has left out, and the remedy; empty if there are none.
 
-        Records from before the start count only if their names are still displaced. So a restart ends the warning.
+        Records from before the start count only if their names were still displaced at the end of the replay.
         """
         forged = self._log.counters.forged_records - self._old_forgeries
         if not forged or not self.has_had_map:
