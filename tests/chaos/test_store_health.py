@@ -21,7 +21,6 @@ from tests.support.operator.process import running
 from tests.support.replica.client import ReplicaClient
 from tools.commands import run
 from tools.environment import Environment
-from tools.project import REPOSITORY
 
 pytestmark = [pytest.mark.faults, pytest.mark.timeout(600), pytest.mark.asyncio]
 
@@ -37,8 +36,7 @@ DEADLINE_SECONDS = 120
 def namespace(environment: Environment, kafka_cluster: KafkaCluster) -> Iterator[str]:
     """A new namespace in a cluster with the CRD. The namespace and the stores' topics are deleted afterwards."""
     cluster, name = Cluster(environment), unique("health")
-    cluster.kubectl("apply", "--server-side", "--force-conflicts", "--filename", str(REPOSITORY / "crds"))
-    cluster.kubectl("wait", "--for=condition=Established", "crd/sharedlogkvs.sharedlog.dev", "--timeout=60s")
+    cluster.install_crd()
     cluster.kubectl("create", "namespace", name)
     yield name
     cluster.kubectl("delete", "namespace", name, "--wait=false")

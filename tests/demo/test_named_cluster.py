@@ -14,6 +14,7 @@ from demo.image import IMAGE
 from demo.installation import BROKER, CRD, NAMESPACE, OPERATOR_NAMESPACE
 from tests.getting_started.broker_image import TAG
 from tests.support.laptop import temporary_laptop
+from tests.support.waiting import wait_until
 from tools.commands import run
 from tools.testbed.images import PAUSE_IMAGE
 
@@ -107,7 +108,8 @@ def test_the_demo_scales_a_store_and_its_removal_spares_the_users_store(laptop):
 def test_the_users_crd_and_namespace_stay_and_a_dead_operator_does_not_block_the_removal(laptop):
     kubectl("create --filename crds")
     kubectl(f"create namespace {OPERATOR_NAMESPACE}")
-    kubectl(f"wait --for=condition=Established crd/{CRD}")
+    wait_until(lambda: '"Established"' in kubectl(f"get crd/{CRD} --output json"), what="the CRD", timeout_seconds=60)
+    kubectl(f"wait --for=condition=Established crd/{CRD}")  # it fails at once while the CRD has no conditions
     before = list_objects()
     create_own_store()
     assert "would take over SharedLogKV default/mine" in laptop.make("demo", CONTEXT, fails=True)

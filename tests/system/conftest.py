@@ -10,15 +10,13 @@ from tests.support.cluster.kubectl import Cluster
 from tests.support.cluster.kubernetes import RESOURCES
 from tools.diagnosis import broker_sections
 from tools.environment import Environment
-from tools.project import REPOSITORY
 
 
 @pytest.fixture(scope="session")
 def cluster(environment: Environment) -> Cluster:
     """The cluster, with the CRD of this checkout."""
     cluster = Cluster(environment)
-    cluster.kubectl("apply", "--server-side", "--force-conflicts", "--filename", str(REPOSITORY / "crds"))
-    cluster.kubectl("wait", "--for=condition=Established", "crd/sharedlogkvs.sharedlog.dev", "--timeout=30s")
+    cluster.install_crd()
     return cluster
 
 

@@ -5,7 +5,6 @@ from typing import Final
 from tests.support.cluster.kubectl import Cluster
 from tools.commands import run
 from tools.environment import Environment
-from tools.project import REPOSITORY
 
 _MANAGER: Final = "kube-controller-manager"
 _MANAGER_OPTIONS: Final = (
@@ -30,7 +29,6 @@ def prepare_cluster(environment: Environment) -> None:
     for fault in _FAULTS:
         run(environment.testbed, "fault", *fault, timeout_seconds=300)
     cluster = Cluster(environment)
-    cluster.kubectl("apply", "--server-side", "--force-conflicts", "--filename", str(REPOSITORY / "crds"))
-    cluster.kubectl("wait", "--for=condition=Established", "crd/sharedlogkvs.sharedlog.dev", "--timeout=30s")
+    cluster.install_crd()
     cluster.kubectl("get", "sharedlogkvs")  # It repeats its request until the API server has set up its cache.
     run(environment.testbed, "fault", "proc-start", _MANAGER)  # Its garbage collector now finds the CRD at once.

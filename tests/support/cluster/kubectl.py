@@ -15,14 +15,17 @@ from kubernetes.config import new_client_from_config
 
 from tests.support.credentials import ANONYMOUS, Credentials
 from tests.support.replica.client import ReplicaClient
+from tests.support.waiting import wait_until
 from tools.commands import run
 from tools.environment import Environment
+from tools.project import REPOSITORY
 
 Manifest = dict[str, Any]
 
 DATA_PORT = 8080
 PEER_PORT = 8081
 ADMIN_PORT = 9090
+CRD_PATH = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/sharedlogkvs.sharedlog.dev"
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +67,18 @@ class Cluster:
     @cached_property
     def _api(self) -> ApiClient:
         return new_client_from_config(self.environment.kubeconfig, persist_config=False)
+
+    def install_crd(self) -> None:
+        """Apply the CRD of this checkout, and wait until it is served.
+
+        `kubectl wait` can't do this. It fails at once while the conditions of a new CRD are null (Kubernetes #66439).
+        """
+        self.kubectl("apply", "--server-side", "--force-conflicts", "--filename", str(REPOSITORY / "crds"))
+        wait_until(
+            lambda: condition_of(self.request("GET", CRD_PATH), "Established").get("status") == "True",
+            what="the CRD",
+            timeout_seconds=60,
+        )
 
     def create_namespace(self, name: str) -> None:
         """Create a namespace that admits only restricted pods."""
@@ -130,7 +145,7 @@ def image_settings(image: str) -> list[str]:
 
 def condition_of(resource: Manifest, kind: str) -> Manifest:
     """Return a resource's condition of this type; empty when it has none yet."""
-    conditions: list[Manifest] = resource.get("status", {}).get("conditions", [])
+    conditions: list[Manifest] = resource.get("status", {}).get("conditions") or []
     return next((condition for condition in conditions if condition["type"] == kind), {})
 
 

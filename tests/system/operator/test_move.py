@@ -16,7 +16,7 @@ import pytest_asyncio
 from sharedlogkv.api import names
 from sharedlogkv_replica.core.records import Entry
 from tests.support.cluster.kubectl import Cluster
-from tests.support.cluster.kubernetes import KubeApi, build_store, condition, connect, until
+from tests.support.cluster.kubernetes import KubeApi, build_store, connect, until
 from tests.support.cluster.live_store import NO_NODE
 from tests.support.log import kafka_broker
 from tests.support.log.kafka import KafkaCluster
@@ -162,17 +162,10 @@ async def second(environment: Environment, namespace: str, tmp_path: Path) -> As
     folder.mkdir()
     with second_cluster(folder) as kubeconfig:
         cluster = Cluster(replace(environment, kubeconfig=kubeconfig))
-        cluster.kubectl("create", "--filename", str(REPOSITORY / "crds"))
+        cluster.install_crd()
         cluster.kubectl("create", "namespace", namespace)
         cluster.kubectl("config", "set-context", "--current", f"--namespace={namespace}")
         async with connect(kubeconfig) as api:
-
-            async def serves_stores() -> bool:
-                path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/sharedlogkvs.sharedlog.dev"
-                crd = await api.call("GET", path)
-                return bool(crd["status"].get("conditions")) and condition(crd, "Established").get("status") == "True"
-
-            await until(serves_stores, what="the CRD", timeout_seconds=START_SECONDS)
             yield Stores(cluster.environment, api, namespace, folder, {**os.environ, "KUBECONFIG": kubeconfig})
 
 
