@@ -8,9 +8,11 @@ import subprocess
 
 import pytest
 
-from sharedlogkv_replica.core.records import Entry
+from sharedlogkv_replica.core.records import BARRIER_KEY, Entry
+from sharedlogkv_replica.replication.start.peer_start import SMALL_LOG_OFFSETS
 from tests.support.log.encrypted import write_keys
 from tests.support.replica.client import ReplicaClient
+from tests.support.replica.led_store import LedStore
 from tests.support.waiting import wait_until
 from tests.upgrade.releases import RELEASE_0_4, WITHOUT_ENCRYPTION, each_release_without_revisions, for_each
 from tests.upgrade.stored_data import HTTP_PORT, serving, started
@@ -103,3 +105,37 @@ def test_a_repeat_under_an_endorsed_key_opens_after_a_rollback(release, kafka_cl
         with serving(log, "ReadOnly", release.replica_program(), options=second) as old:
             reply = old.get(b"price")
             assert (reply.body, reply.headers["etag"]) == (value, etag)
+
+
+@for_each([RELEASE_0_4])
+def test_an_upgrade_repairs_a_key_that_was_displaced_before_it(release, kafka_cluster, options, tmp_path):
+    value = b"x" * 3000  # the record is found by its size
+    with kafka_cluster.new_topic("encrypted") as topic:
+        store = LedStore(f"kafka://{kafka_cluster.bootstrap_servers}/{topic}", tmp_path)
+        old, first, second = store.replicas
+        old.program = release.replica_program()
+        for replica in store.replicas:
+            replica.options |= dict(option.removeprefix("--").split("=") for option in options)
+
+        def list_copies():
+            return [entry for entry in kafka_cluster.read(topic) if len(entry.value or b"") > len(value)]
+
+        def start(replica):
+            replica.start(lease_seconds=5)
+            replica.await_ready()
+            store.leader()
+            return replica.status()
+
+        try:
+            start(old)
+            with old.client() as client:
+                assert client.put(b"price", value).status == 204
+            barriers = [Entry(BARRIER_KEY, b"")] * SMALL_LOG_OFFSETS  # a shorter log is replayed anyway
+            kafka_cluster.produce(topic, [Entry(list_copies()[0].key, None), *barriers])
+            assert start(first)["start"]["source"] == "log"
+            old.kill()
+            wait_until(lambda: len(list_copies()) == 2, what="the repeat", timeout_seconds=60)
+            wait_until(lambda: not first.status()["map"]["lastCopy"], what="the repair", timeout_seconds=60)
+            assert not start(second)["map"]["lastCopy"]
+        finally:
+            store.stop()

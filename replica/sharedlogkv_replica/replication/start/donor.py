@@ -64,7 +64,9 @@ class Donation:
         self._state = state
         self._writer = SnapshotWriter(state, window, sends_blocks=terms.takes_blocks)
         self._asked_at = clock.monotonic()
-        self.offer = SnapshotOffer(self._writer.position, len(state.store), self._writer.size_bytes)
+        self.offer = SnapshotOffer(
+            self._writer.position, len(state.store), self._writer.size_bytes, has_no_displaced=True
+        )
         self.is_complete = False
         self.sent_bytes = 0
         self.problem = ""

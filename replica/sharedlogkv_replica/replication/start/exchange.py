@@ -57,11 +57,14 @@ class SnapshotOffer(msgspec.Struct, frozen=True, array_like=True, gc=False):
         position: position of its map.
         keys: number of its keys.
         size_bytes: estimated size of all pieces.
+        has_no_displaced: True if no forged record displaces one of the map (`log/displacements.py`). Release 0.4.0
+            can't tell.
     """
 
     position: Position
     keys: int
     size_bytes: int
+    has_no_displaced: bool = False
 
 
 class DonorLink(Protocol):
