@@ -886,8 +886,8 @@ spec:
                         - name
                         type: object
                       serverSideEncryption:
-                        description: Encryption of uploads. Defaults to the bucket's
-                          setting.
+                        description: Deprecated. It has no effect, because a restore
+                          uploads nothing.
                         properties:
                           algorithm:
                             description: S3's name of the encryption.
@@ -3659,8 +3659,8 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               decrypted:
-                description: True if a plain topic has replaced an encrypted one,
-                  until the store is encrypted again.
+                description: True if the plain topic has got the data of an encrypted
+                  topic or backup.
                 type: boolean
               encryption:
                 description: The encryption that is in force. Unset for a plain topic.

@@ -914,6 +914,7 @@ paths:
                 revision: {description: The `revision` of the last answer to `begin`., type: integer, minimum: 0}
                 keys: {type: integer, minimum: 0}
                 authEnabled: {description: "Require a login from now on, as after `AuthEnable`.", type: boolean}
+                decrypted: {description: Record that encrypted data has gone into a plain topic., type: boolean}
       responses:
         "200": {$ref: "#/components/responses/RestoreStep"}
         default: {$ref: "#/components/responses/AnyProblem"}
@@ -1654,7 +1655,7 @@ components:
         valueLimitBytes:
           description: The size of the largest value, and of the largest body of a transaction.
           type: integer
-        encrypted: {description: "True for an encrypted topic, and otherwise absent.", type: boolean}
+        encrypted: {description: Whether the topic is encrypted., type: boolean}
     KeyRanges:
       description: Ascending ranges from `start` (inclusive) to `end` (exclusive). Without an end, there is no upper bound.
       type: array

@@ -173,6 +173,7 @@ class RestoreProgress(_Part, frozen=True):
 
     state: str
     backup_revision: int | None = None
+    decrypted: bool | UnsetType = UNSET
 
     @property
     def is_pending(self) -> bool:

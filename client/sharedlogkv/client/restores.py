@@ -56,7 +56,7 @@ class Target:
     async def ask(cls, client: Store) -> Self:
         """Ask a replica, and wait until it has read its log. Raises the errors of the client."""
         deadline = time.monotonic() + client.transport.timeout_seconds
-        while not (status := await _read_status(client))["restore"]:
+        while not (status := await read_status(client))["restore"]:
             if time.monotonic() > deadline:
                 raise Unavailable(f"the replica is not ready: {status['reason']}: {status['message']}")
             await asyncio.sleep(_POLL_SECONDS)
@@ -66,7 +66,8 @@ class Target:
         return cls(store.get("name", ""), restore["state"], *sizes, "id" in store, revision, is_encrypted)
 
 
-async def _read_status(store: Store) -> Json:
+async def read_status(store: Store) -> Json:
+    """Return the answer of `GET /v1/status`. Raises the errors of the client."""
     answer = await store.transport.call(Request("GET", "/v1/status", answer_has_token=False))
     with contextlib.suppress(ValueError):
         if isinstance(status := answer.json(), dict) and "restore" in status:
@@ -166,17 +167,21 @@ class Restore:
             return False
         return True
 
-    async def finish(self, keys: int) -> None:
-        """Open the store, which must have this many keys."""
-        enable = {"authEnabled": True} if self._enables_auth else {}  # earlier releases refuse the member
+    async def finish(self, keys: int, *, is_decrypted: bool = False) -> None:
+        """Open the store, which must have this many keys. `is_decrypted` appears in its status."""
+        flags = {"authEnabled": self._enables_auth, "decrypted": is_decrypted}  # earlier releases refuse the members
         try:
-            await self._send("finish", self._encode({"keys": keys, **enable}))
+            await self._send("finish", self._encode({"keys": keys, **{name: True for name in flags if flags[name]}}))
         except Unauthenticated as error:
             if not self._enables_auth:
                 raise
             problem = "the answer to the last step was lost, and the store now needs a login, as the backup's store did"
             advice = "check as one of its users that `slkv status` shows a finished restore"
             raise ClosedByLogin(f"{problem}; {advice}") from error
+        except Refused as error:
+            if not is_decrypted or "unknown field `decrypted`" not in str(error):
+                raise
+            await self.finish(keys)
 
     def _encode(self, members: Json) -> bytes:
         return encode_json({"revision": self._revision, **members})

@@ -95,6 +95,8 @@ def translate(resource: Resource) -> Resource:
     if autoscaling.mode is ScalingMode.EXTERNAL:
         warnings.append("replace spec.autoscaling.mode External with None")
         autoscaling = structs.replace(autoscaling, mode=ScalingMode.NONE)
+    if spec.bootstrap and spec.bootstrap.backup and spec.bootstrap.backup.server_side_encryption:
+        warnings.append("remove spec.bootstrap.backup.serverSideEncryption, which has no effect on a download")
     if _has_begun(resource):
         template = structs.replace(template, labels={**template.labels, OLD_STORE_LABEL: resource.identity.name})
     spec = structs.replace(spec, reads=reads, autoscaling=autoscaling, pod_template=template)

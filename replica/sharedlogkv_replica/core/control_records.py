@@ -342,6 +342,7 @@ class Restore:
         backup_id: id of the backup; empty if it has none.
         auth_revision: the store's auth revision before the first user or role was loaded; 0 until then.
         source: None unless the restore is the copy of a move. Its `checksum` is then the content that it has opened.
+        is_decrypted: True if the log is plain, but the backup or its store was encrypted.
     """
 
     phase: RestorePhase
@@ -353,6 +354,7 @@ class Restore:
     backup_id: str = ""
     auth_revision: int = 0
     source: MoveSource | None = None
+    is_decrypted: bool = False
 
     @property
     def is_finished(self) -> bool:
@@ -628,6 +630,8 @@ def encode_control_record(record: ControlRecord) -> Entry:
                 state["authRevision"] = record.auth_revision
             if record.source is not None:
                 backup["source"] = msgspec.to_builtins(record.source)
+            if record.is_decrypted:
+                backup["decrypted"] = True
             return Entry(RESTORE_KEY, orjson.dumps(state | backup))
         case UrlAnnouncement(url=url, store_id=store_id, is_configured=is_configured):
             return Entry(_url_key(url), orjson.dumps({"store": store_id, "configured": is_configured}))
@@ -861,6 +865,7 @@ def _decode_restore(fields: Mapping[str, object]) -> Restore:
         backup_id=str(fields.get("backupId", "")),
         auth_revision=_integer(fields.get("authRevision", 0)),
         source=msgspec.convert(fields.get("source"), MoveSource | None),
+        is_decrypted=bool(fields.get("decrypted")),
     )
 
 

@@ -83,10 +83,12 @@ class FinishJson(msgspec.Struct, forbid_unknown_fields=True, rename="camel"):
     revision: _Count
     keys: _Count
     auth_enabled: bool = False
+    decrypted: bool = False
 
     def parse(self, run: str, backups: Backups) -> RestoreStep:
         """Return the step. Raises the errors of `Backups.build_enable`."""
-        return FinishRestore(run, self.revision, self.keys, backups.build_enable() if self.auth_enabled else None)
+        enable = backups.build_enable() if self.auth_enabled else None
+        return FinishRestore(run, self.revision, self.keys, enable, self.decrypted)
 
 
 _Body: TypeAlias = type[BeginJson | LoadJson | FinishJson]

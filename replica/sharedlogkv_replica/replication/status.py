@@ -125,4 +125,5 @@ def _describe_ownership(record: Ownership | None) -> OwnershipStatus:
 def _describe_restore(record: Restore | None, *, is_restoring: bool) -> RestoreProgress:
     if record is None or record.phase is RestorePhase.AWAITED:
         return RestoreProgress("Awaited" if is_restoring else "None", backup_revision=0)
-    return RestoreProgress("Running" if is_restoring else "Finished", record.backup_revision)
+    state = "Running" if is_restoring else "Finished"
+    return RestoreProgress(state, record.backup_revision, decrypted=record.is_decrypted or UNSET)

@@ -7,8 +7,9 @@ from contextlib import ExitStack
 
 import pytest
 
+from sharedlogkv.client.restores import read_status
 from tests.integration.backup.test_encryption import IDENTITY, RECIPIENT, SAMPLE
-from tests.support.replica.contents import fill, read_values
+from tests.support.replica.contents import fill, read_values, with_store
 from tests.support.replica.http import LOOPBACK
 from tests.support.replica.process import leading
 
@@ -57,6 +58,9 @@ def test_the_backup_of_an_encrypted_store_warns_wherever_its_data_becomes_plain(
     expected += [] if is_target_encrypted else [IN_STORE]
     check_warnings(target, *command, tmp_path, *([IDENTITY] if is_file_encrypted else []), expected=expected)
     assert read_values(target) == read_values(source)
+    assert with_store(target, read_status)["restore"].get("decrypted", False) == (
+        command == RESTORE and not is_target_encrypted
+    )
 
 
 def test_an_encrypted_backup_of_an_earlier_release_warns_in_the_result_for_the_operator(start_store, slkv, tmp_path):

@@ -1,6 +1,7 @@
 """Backups pass between today and the last release without users from etcd's API."""
 
 import base64
+import json
 from contextlib import contextmanager
 
 import pytest
@@ -8,6 +9,7 @@ import pytest
 from sharedlogkv.cli.backup.age_keys import derive_recipient, generate_identity
 from tests.bench.programs import free_port
 from tests.support.backup_files import add_to_header
+from tests.support.log.encrypted import write_keys
 from tests.support.replica.cli import build_environ
 from tests.support.replica.client import ReplicaClient
 from tests.support.replica.contents import fill, read_values
@@ -18,11 +20,11 @@ from tools.commands import CommandFailed, run
 
 
 @contextmanager
-def serving(release):
+def serving(release, *more_options):
     """Yield the URL of an empty store of the release."""
     port = free_port()
     options = "--log=memory:", "--write-mode=Leader", "--host=127.0.0.1", f"--http-port={port}", "--admin-port=0"
-    with ServerProcess(options, program=release.replica_program()):
+    with ServerProcess([*options, *more_options], program=release.replica_program()):
         yield f"http://127.0.0.1:{port}"
 
 
@@ -128,3 +130,19 @@ def test_the_release_restores_the_backup_of_an_unproven_state(release, tmp_path)
         add_to_header(file, {"unproven": True})
         run("slkv", "restore", str(file), f"--url={old}", "--timeout=60s", environ=earlier)
         assert read_values(old) == read_values(new)
+
+
+@for_each([RELEASE_0_4])
+def test_the_command_knows_whether_a_store_of_the_release_is_encrypted(release, tmp_path):
+    def list_warnings(url, *words):
+        result = run("slkv", *map(str, words), f"--url={url}", "--timeout=60s", "-o", "json", environ=build_environ())
+        return json.loads(result).get("warnings", [])
+
+    file, keys = tmp_path / "file", write_keys(tmp_path / "keys", "first")
+    with serving(release, f"--encryption-keys-dir={keys}", "--encryption-key=first") as url, serving(release) as plain:
+        fill(url, 3)
+        assert list_warnings(url, "backup", file, "--plaintext") == []
+        assert list_warnings(url, "import", file, "--prefix=key/", "--yes") == []
+        assert "not encrypted in an export" in list_warnings(url, "export", tmp_path / "keys.json")[0]
+        assert "not encrypted in this store" in list_warnings(plain, "restore", file)[0]
+        assert read_values(plain) == read_values(url)

@@ -2118,7 +2118,9 @@ spec:
                         secretRef: *storageSecret
                         serviceAccountName: *storageAccount
                         addressingStyle: *storageAddressing
-                        serverSideEncryption: *storageEncryption
+                        serverSideEncryption:
+                          <<: *storageEncryption
+                          description: Deprecated. It has no effect, because a restore uploads nothing.
                         identitySecretRef:
                           type: object
                           description: Secret with a private key of age, for an encrypted backup.
@@ -2308,7 +2310,7 @@ spec:
                           description: Name of the backup Job for this loss, which may be gone.
                 decrypted:
                   type: boolean
-                  description: True if a plain topic has replaced an encrypted one, until the store is encrypted again.
+                  description: True if the plain topic has got the data of an encrypted topic or backup.
                 encryption:
                   type: object
                   description: The encryption that is in force. Unset for a plain topic.

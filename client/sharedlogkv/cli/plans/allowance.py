@@ -11,6 +11,7 @@ from sharedlogkv.client import Store
 from sharedlogkv.client.key_ranges import KeyRange
 from sharedlogkv.client.model import Json, parse_member
 from sharedlogkv.client.plans import ask_rights
+from sharedlogkv.client.restores import read_status
 
 _ALL_KEYS: Final = KeyRange(b"", None)
 
@@ -39,8 +40,11 @@ class Allowance:
         if (answer := await ask_rights(store)) is None:
             return cls()
         writable = tuple(map(_parse_range, answer["write"]))
-        name, is_encrypted = answer.get("store", ""), answer.get("encrypted", False)
-        return cls(answer["writeMode"], writable, answer.get("valueLimitBytes"), name, is_encrypted)
+        is_encrypted = answer.get("encrypted")
+        if is_encrypted is None and answer.get("monitor"):  # release 0.4.0 tells it only in its status
+            is_encrypted = (await read_status(store)).get("encryption")
+        limit_bytes = answer.get("valueLimitBytes")
+        return cls(answer["writeMode"], writable, limit_bytes, answer.get("store", ""), bool(is_encrypted))
 
     def find_obstacle(self, plan: Plan, max_deletions: int | None) -> CommandFailed | None:
         """Return why the store or the option `--max-deletions` would refuse the plan, or a part of it."""

@@ -187,6 +187,11 @@ class Replicas:
         return merge_reports(status.restore for status in self.ready.values())
 
     @property
+    def has_decrypted_restore(self) -> bool:
+        """True if a replica reports that a restore has put encrypted data into its plain topic."""
+        return any(status.restore and status.restore.decrypted for status in self.ready.values())
+
+    @property
     def are_writes_stopped(self) -> bool:
         """True if a ready replica refuses writes for a rescue."""
         return any(status.are_writes_stopped for status in self.ready.values())

@@ -49,8 +49,8 @@ def _spec_notices(resource: PartialResource, replicas: Replicas | None) -> Itera
     if resource.spec.access.mode is AccessMode.OPEN:
         message = "every client that reaches the store may read and write all keys, because spec.access.mode is Open"
         yield Finding(Reason.ACCESS_OPEN, message).to_condition("Open", TRUE)
-    if _is_decrypted(resource):
-        message = "the store leaves or has left an encrypted topic for a plain one, whose readers see all data"
+    if _is_decrypted(resource, replicas):
+        message = "data of an encrypted topic or backup is copied to a plain topic, whose readers see all of it"
         yield Finding(Reason.ENCRYPTION_REMOVED, message).to_condition("Decrypted", TRUE)
     if resource.deprecations:
         yield Finding(Reason.DEPRECATED_FIELDS, "; ".join(resource.deprecations)).to_condition("Deprecated", TRUE)
@@ -62,10 +62,10 @@ def _spec_notices(resource: PartialResource, replicas: Replicas | None) -> Itera
         yield Finding(Reason.MAX_BYTES_ABOVE_MEMORY, warning).to_condition("Oversized", TRUE)
 
 
-def _is_decrypted(resource: Resource) -> bool:
-    """Return True if a plain topic has replaced an encrypted one, or if a move is about to fill such a topic."""
+def _is_decrypted(resource: Resource, replicas: Replicas | None) -> bool:
+    """Return True if the plain topic has data that was encrypted, or if a move is about to fill such a topic."""
     if resource.encryption is None:
-        return "decrypted" in resource.status
+        return "decrypted" in resource.status or (replicas is not None and replicas.has_decrypted_restore)
     move = resource.move
     return resource.is_moving and move is not None and move.topic_id is not None and move.encryption_key is None
 

@@ -115,6 +115,8 @@ def build_status(
     if outcome.replicas is not None:
         status.pop("starts", None)
         status |= _build_replica_fields(outcome.replicas, previous)
+        if outcome.replicas.has_decrypted_restore and isinstance(resource, Resource) and resource.encryption is None:
+            status["decrypted"] = True
     if outcome.plan is not None:
         status["plan"] = [shorten(change, MAX_PLAN_ITEM_LENGTH) for change in outcome.plan[:MAX_PLAN_ITEMS]]
     return status

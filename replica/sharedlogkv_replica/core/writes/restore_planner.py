@@ -238,7 +238,7 @@ class RestorePlanner:
         if len(self._store) != step.keys:
             raise RestoreRefused(f"the store has {len(self._store)} keys instead of {step.keys}; restore it again")
         self._draft.write_compaction(self.revision)
-        self._record(replace(restore, phase=RestorePhase.FINISHED))
+        self._record(replace(restore, phase=RestorePhase.FINISHED, is_decrypted=step.is_decrypted))
         if step.enable is not None:
             self._change_accounts(step.enable, restore.auth_revision)
 

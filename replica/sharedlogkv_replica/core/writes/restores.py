@@ -72,12 +72,16 @@ class LoadBackup(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=18)
 
 
 class FinishRestore(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=19):
-    """Open the store to its clients, if it has this number of keys. With `enable`, they need a login from then on."""
+    """Open the store to its clients, if it has this number of keys. With `enable`, they need a login from then on.
+
+    `is_decrypted` goes into the `Restore` record. A leader of an earlier release ignores it.
+    """
 
     run: str
     revision: int
     keys: int
     enable: EnableAuth | None = None
+    is_decrypted: bool = False
 
 
 class BeginCopy(BeginRestore, frozen=True, array_like=True, gc=False, kw_only=True, tag=32):

@@ -154,3 +154,8 @@ async def test_the_plugin_starts_no_job_from_a_cron_job_that_lacks_recipients(mo
     monkeypatch.setattr(backup, "find_store", AsyncMock(return_value=StoreResource(world.body, kubectl)))
     with pytest.raises(CommandFailed, match=refusal):
         await backup.request_backup(parse_arguments(["backup", "shop"], {}, is_plugin=True))
+
+
+async def test_encryption_of_uploads_in_a_bootstrap_is_reported_as_useless():
+    world = await start(bootstrap={"backup": STORAGE | {"serverSideEncryption": {"algorithm": "AES256"}}})
+    assert "remove spec.bootstrap.backup.serverSideEncryption" in world.condition("Deprecated").message

@@ -28,3 +28,14 @@ async def test_a_store_that_was_never_encrypted_may_drop_the_field_without_a_war
     await change(world, encryption=None)
     await world.reconcile()
     assert ("encryption" in world.status, is_decrypted(world)) == (False, False)
+
+
+async def test_a_restore_of_encrypted_data_is_reported_also_while_no_replica_answers():
+    world = await created(encryption=None)
+    await replace_pods(world, key=None, restore={"state": "Finished", "backupRevision": 7})
+    assert not is_decrypted(world)
+    await replace_pods(world, key=None, restore={"state": "Finished", "backupRevision": 7, "decrypted": True})
+    assert (world.status["decrypted"], is_decrypted(world)) == (True, True)
+    world.kube.pods.clear()
+    await world.reconcile()
+    assert is_decrypted(world)
