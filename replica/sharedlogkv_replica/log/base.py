@@ -254,6 +254,14 @@ class SharedLog(ABC):
                 yield Batch([], position, 0)
             after_record = position
 
+    async def confirm_keys(self) -> None:  # noqa: B027 # a plain log has no keys
+        """Check the encryption keys of all records, after `read` has reached the log's end from its beginning.
+
+        Raises:
+            LogTruncated: some records were forged. Open the log, and read it again.
+            LogUnavailable, LogRefused: as for `beginning`.
+        """
+
     def note_snapshot(self, own_records: Iterable[LogRecord]) -> None:  # noqa: B027 # a plain log needs none of them
         """Note the store's own records from a peer's snapshot, which `read` will not pass.
 

@@ -47,6 +47,7 @@ class Keyring:
     Attributes:
         loaded: all keys in memory, by id.
         needed: the valid keys, by id. The log's first key comes first.
+        refuted: the ids of keys that have records in the log, but are not valid (`encrypted/record_cipher.py`).
     """
 
     def __init__(self, folder: Path, current_name: str) -> None:
@@ -60,6 +61,7 @@ class Keyring:
         self._folder_problem = ""
         self.loaded: dict[str, KeyLabel] = {}
         self.needed: dict[str, KeyLabel] = {}
+        self.refuted: set[str] = set()
 
     async def run(self) -> None:
         """Read the folder regularly, until cancelled."""
@@ -102,7 +104,8 @@ class Keyring:
 
     def list_candidates(self) -> list[KeyLabel]:
         """Return the keys that may begin a log that has lost its beginning: the valid ones, and the folder's."""
-        return [key for key in self.loaded.values() if key.id in self.needed or key.id in self._ids_in_folder.values()]
+        in_folder = set(self._ids_in_folder.values()) - self.refuted
+        return [key for key in self.loaded.values() if key.id in self.needed or key.id in in_folder]
 
     def get_secret(self, key: KeyLabel) -> bytes:
         """Return the bytes of a loaded key."""

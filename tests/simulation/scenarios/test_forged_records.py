@@ -9,6 +9,7 @@ from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.log import displacements
 from sharedlogkv_replica.log.encrypted.log import EncryptedLog
 from sharedlogkv_replica.log.encrypted.preamble import GUARDS
+from sharedlogkv_replica.log.encrypted.record_cipher import Encrypter, build_announcement
 from sharedlogkv_replica.log.keyring import Keyring
 from tests.chaos.replicas import ETCD_PORT
 from tests.integration.http.watch_stream import WatchStream, changes_of, open_watch
@@ -196,7 +197,7 @@ async def test_a_leader_keeps_an_unreadable_record_that_release_0_4_may_have_wri
     await compact(store)
     assert (await replica.warnings())[0] == "LogDamaged"
     replica.kill()
-    assert await get(await join(store, "second", "first")) == "ada"
+    assert await get(await join(store, "first", "second")) == "ada"
 
 
 @quick
@@ -370,3 +371,35 @@ async def test_more_names_than_a_replica_remembers_make_it_the_last_copy(store):
     finally:
         displacements.NAMES_LIMIT = limit
     assert ((await leader.status())["map"]["lastCopy"], (await leader.warnings())[0]) == (True, "RecordDisplaced")
+
+
+def forge_with_retired_key(leader, how):
+    """Return records for the key `lock` by a forger who has the key `retired`, and can read the topic."""
+    lock, name = Entry(b"lock", b"eve", b"3 2 2"), name_of(leader)
+    keyring = leader.app.replica.log.keyring
+    retired = next(key for key in keyring.loaded.values() if key.name == "retired")
+    if how == "own naming":
+        return Encrypter(keyring, leader.app.replica.log._ciphers.naming._replace(first_key=retired), retired).encrypt(
+            [lock]
+        )
+    if how == "announcement":
+        return [forge_record("retired", name + b"x", build_announcement(retired))]
+    return [forge_record("retired", name + b"x" * (how == "other name"), lock)]
+
+
+@quick
+async def test_a_retired_key_in_the_folder_forges_nothing_even_in_front_of_all_real_records(store):
+    for how in ("same name", "other name", "announcement", "own naming"):
+        store.broker.recreate()
+        leader = await join(store, "retired", "first")
+        await put(leader, "lock", "ada")
+        names = sorted({name for _, name, _, _ in store.broker.records})
+        store.broker.append([Entry(name, None) for name in names])
+        end = store.broker.append(forged := forge_with_retired_key(leader, how)) + len(forged)
+        await asyncio.sleep(store.broker.compaction_lag_seconds + 1)
+        store.broker.compact_below(end)
+        leader.kill()
+        for keys in (("retired", "first"), ("first",)):
+            cold = await join(store, *keys)
+            assert (await get(cold), await list_needed(cold), cold.has_term) == ("ada", ["first"], True), how
+            cold.kill()

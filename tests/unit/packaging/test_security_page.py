@@ -15,7 +15,10 @@ BACKUPS = "tests/integration/backup/test_encryption.py"
 
 TESTS = {
     "Whole records are encrypted": [(FORMAT, "tink_reads_and_writes_records")],
-    "Only keys that the topic has announced": [(FORGED, "a_retired_key_forges_nothing")],
+    "Only keys that the topic has announced": [
+        (FORGED, "a_retired_key_forges_nothing"),
+        (FORGED, "a_retired_key_in_the_folder"),
+    ],
     "A forged record is logged": [(FORGED, "noise_is_reported"), (FORMAT, "a_changed_moved_or_foreign_record")],
     "If compaction would replace": [(FORGED, "the_leader_repeats_a_displaced_key")],
     "Without a leader, replicas keep": [(FORGED, "without_a_leader_the_replicas_keep_the_last_copy")],

@@ -29,6 +29,7 @@ from sharedlogkv_replica.core.records import BARRIER_KEY, START, Batch, Entry, L
 from sharedlogkv_replica.errors import (
     EncryptionKeyMissing,
     LogRefused,
+    LogTruncated,
     LogUnavailable,
     OutcomeUnknown,
     RecordTooLarge,
@@ -50,6 +51,7 @@ from sharedlogkv_replica.log.encrypted.record_cipher import (
     Decrypter,
     Encrypter,
     build_announcement,
+    build_key_prefix,
     has_preamble,
     infer_naming,
 )
@@ -163,8 +165,8 @@ class EncryptedLog(SharedLog):
             else:
                 return None
         is_proved = first[0] == expected_offset and (beginning == START or self._may_begin_emptied_log(first))
-        if (not is_proved or _is_encrypted(first)) and (ciphers := await self._infer_ciphers(first, end)):
-            return ciphers
+        if (not is_proved or _is_encrypted(first)) and (naming := await self._infer_naming(first, beginning, end)):
+            return _Ciphers(self.keyring, naming, has_guards=False)
         if (naming := _parse_naming(first)) is None:
             raise TopicNotEncrypted(
                 "the replica has encryption keys, but the topic is plain; start it without the keys, and move the "
@@ -190,28 +192,35 @@ class EncryptedLog(SharedLog):
             return naming is not None and naming.first_key.id in {key.id for key in self.keyring.list_candidates()}
         return False
 
-    async def _infer_ciphers(self, first: LogRecord, end: Position) -> _Ciphers | None:
-        """Return the ciphers of the first authentic record; None if `first` must decide.
+    async def _infer_naming(self, first: LogRecord, beginning: Position, end: Position) -> Naming | None:
+        """Return the naming of the first authentic record; None if `first` must decide.
+
+        A log that has its beginning lacks its preamble only after a forgery, and the forger may have a retired key from
+        the folder. So a record under the key for new records goes first.
 
         Raises:
             EncryptionKeyMissing: the log has encrypted records, but neither an authentic one nor a preamble.
         """
-        has_encrypted = False
+        has_encrypted, naming = False, None
+        may_be_retired = beginning == START and len(self.keyring.list_candidates()) > 1
+        prefix = build_key_prefix(self.keyring.require_current()) if may_be_retired else b""
         start = Position(first[0]) if self._last_naming else max(Position(first[0]), self._plain_end)
         async with aclosing(self._scan_records(start, end)) as records:
             async for record in records:
-                if _is_encrypted(record) and (found := infer_naming(self.keyring, record)) is not None:
-                    naming, key = found
-                    self.keyring.require(naming.first_key, key)
-                    return _Ciphers(self.keyring, naming, has_guards=False)
+                is_preferred = (record[2] or b"").startswith(prefix)
+                if _is_encrypted(record) and (is_preferred or naming is None):
+                    found = infer_naming(self.keyring, record)
+                    if found is not None and is_preferred:
+                        return found
+                    naming = naming or found
                 has_encrypted = has_encrypted or _is_encrypted(record)
                 if not has_encrypted:
                     self._plain_end = Position(record[0] + 1)
-        if has_encrypted and _parse_naming(first) is None:
+        if has_encrypted and naming is None and _parse_naming(first) is None:
             raise EncryptionKeyMissing(
                 "the topic has lost its beginning, and no loaded key fits its records; add all earlier keys"
             )
-        return None
+        return naming
 
     async def _append_preamble(self, log_id: str) -> None:
         if not self._writes:
@@ -269,6 +278,20 @@ class EncryptedLog(SharedLog):
         if found is not None and found.naming != ciphers.naming and found.naming.tag == ciphers.naming.tag:
             ciphers.adopt(found.naming)
             self._last_naming = found.naming
+
+    async def confirm_keys(self) -> None:
+        """See `SharedLog.confirm_keys`. A lost beginning explains a missing announcement."""
+        decrypter = self._require_ciphers().decrypter
+        unannounced = decrypter.presumed.keys() - self.keyring.needed.keys() - {self.keyring.require_current().id}
+        if unannounced and decrypter.has_endorsed and await self._inner.beginning() == START:
+            self.keyring.refuted |= unannounced
+            raise LogTruncated(
+                f"the topic has not announced the keys {sorted(unannounced)}, so it is read again without them; if "
+                "their records are real, choose such a key for new records, and restart all replicas"
+            )
+        self.keyring.require(*decrypter.presumed.values())
+        decrypter.used_keys.update(decrypter.presumed)
+        decrypter.presumed.clear()
 
     def note_snapshot(self, own_records: Iterable[LogRecord]) -> None:
         """See `SharedLog.note_snapshot`."""

@@ -17,7 +17,9 @@ Only the first key, and the keys that it has announced, are valid. A later key i
   also valid for a reader that begins in the middle, and after a loss.
 
 Records of release 0.4.0 have no endorsements, and a gap in the offsets may hide their announcement. So from a gap up to
-the first endorsed record, a replay accepts each key in the folder.
+the first endorsed record, a replay *presumes* that each key in the folder is valid. An endorsing writer announces all
+valid keys. So if the log has endorsed records, a key that the replay never finds announced is *refuted*, and the log is
+read again without it.
 
 Reading never removes a record, because a gap would look like compaction:
 
@@ -31,7 +33,6 @@ Reading never removes a record, because a gap would look like compaction:
 | any other | a barrier | `forged_records` |
 """
 
-import contextlib
 import hashlib
 import logging
 import os
@@ -81,7 +82,8 @@ _pack: Final = msgspec.msgpack.Encoder().encode
 _unpack: Final[Callable[[bytes], _Fields]] = msgspec.msgpack.Decoder(_Fields).decode
 
 
-def _build_key_prefix(key: KeyLabel) -> bytes:
+def build_key_prefix(key: KeyLabel) -> bytes:
+    """Return the beginning of each ciphertext under this key."""
     return (b"\x01" + bytes.fromhex(key.id))[:_SALT_AT]
 
 
@@ -105,7 +107,7 @@ class Encrypter:
         self._begin_hash = hashlib.blake2s(key=hash_key, digest_size=_HASH_BYTES).copy
         self._name_prefix = ENCRYPTED_PREFIX + naming.tag
         self._cipher_key = derive(keyring.get_secret(key), CIPHER_PURPOSE)
-        self._key_prefix = _build_key_prefix(key)
+        self._key_prefix = build_key_prefix(key)
         self._endorsement = _endorse(keyring, naming, self._key_prefix)
         is_later = key.id != naming.first_key.id
         self._announcer: Encrypter | None = Encrypter(keyring, naming, naming.first_key) if is_later else None
@@ -153,6 +155,8 @@ class Decrypter:
         first_key: announces the other keys. With None, all of `Keyring.list_candidates` count.
         announced: the keys that the log is known to announce in records, by id, the newest last.
         used_keys: the keys of all authentic records so far, by id. The log may have lost their announcements.
+        presumed: the keys that only the folder vouches for, by id. They are not among `used_keys`.
+        has_endorsed: True if a record since `begin_replay` has had an endorsement.
         is_behind_gap: True while a replay may have missed an announcement.
         has_guards: False if the log may lack a guard of its preamble.
     """
@@ -166,17 +170,17 @@ class Decrypter:
         self.first_key = first_key
         self.announced: Final[dict[str, KeyLabel]] = {}
         self.used_keys: Final[dict[str, KeyLabel]] = {}
-        self.is_behind_gap = self.has_guards = False
-        self._has_endorsed = False  # since `begin_replay`
+        self.presumed: Final[dict[str, KeyLabel]] = {}
+        self.is_behind_gap = self.has_guards = self.has_endorsed = False
 
     def begin_replay(self) -> None:
         """Forget which records were endorsed, because the log is read from its beginning."""
-        self._has_endorsed = False
+        self.has_endorsed = False
         self._ciphers.clear()
 
     @property
     def _trusts_folder(self) -> bool:
-        return self.is_behind_gap and not self._has_endorsed
+        return self.is_behind_gap and not self.has_endorsed
 
     def decrypt(self, batch: Batch, counters: LogCounters, displacements: Displacements | None = None) -> Batch:
         """Return the plain form of a batch. With `displacements`, also note and log the forged records.
@@ -190,11 +194,11 @@ class Decrypter:
         collected, origins = OriginList(), list(batch.origins)  # compiled code reads a list without a call
         for at, record in enumerate(list(batch.records)):
             offset, name, stored_value, header = record
-            plaintext = self.authenticate(name, header if stored_value is None else stored_value)
-            if plaintext is not None and name is not None:
-                key, value, rev, user, time_ms = _unpack(plaintext)
+            fields = self.open_record(name, header if stored_value is None else stored_value)
+            if fields is not None and name is not None:
+                key, value, rev, user, time_ms = fields
                 if (value is None) == (stored_value is None):  # otherwise a forger has moved the ciphertext
-                    if key.startswith(ANNOUNCEMENT_PREFIX):
+                    if key.startswith(ANNOUNCEMENT_PREFIX) and not self._is_presumed(stored_value or b""):
                         self.note_announcement(value)
                     if displacements is not None and (displacements.is_in_use or key == name):
                         displacements.note_authentic(name, offset, is_deleted=key == name)
@@ -216,9 +220,12 @@ class Decrypter:
         counters.forged_records += len(forged_offsets)
         counters.forged_replacements += forged_names
         if forged_offsets and displacements is not None:
-            fields = {"records": len(forged_offsets), "offsets": forged_offsets[:_LOGGED_OFFSETS]}
-            logger.warning("left out records that are not authentic", extra=fields)
+            details = {"records": len(forged_offsets), "offsets": forged_offsets[:_LOGGED_OFFSETS]}
+            logger.warning("left out records that are not authentic", extra=details)
         return Batch(records, batch.position, batch.timestamp_ms, collected.origins, batch.ends_with_damage)
+
+    def _is_presumed(self, ciphertext: bytes) -> bool:
+        return any(ciphertext.startswith(build_key_prefix(key)) for key in self.presumed.values())
 
     def note_announcement(self, value: bytes | None) -> None:
         """Note the value of a record below `ANNOUNCEMENT_PREFIX`. Raises `EncryptionKeyMissing`."""
@@ -229,16 +236,16 @@ class Decrypter:
         self.announced[key.id] = key
         self._keyring.require(key)
 
-    def authenticate(self, name: bytes | None, ciphertext: bytes | None) -> bytes | None:
-        """Return the plaintext of the record that has the key `name` in the log; None unless it is authentic."""
+    def open_record(self, name: bytes | None, ciphertext: bytes | None) -> _Fields | None:
+        """Return the fields of the record that has the key `name` in the log; None unless it is authentic."""
         if name is None or ciphertext is None or len(ciphertext) <= _BODY_AT or not name.startswith(self._name_prefix):
             return None
         decrypt = self._ciphers.get(ciphertext[:_IV_AT])
         try:
             if decrypt is None:
-                return self._decrypt_with_new_salt(name, ciphertext)
-            return decrypt(ciphertext[_IV_AT:_BODY_AT], ciphertext[_BODY_AT:], name)
-        except InvalidTag:
+                return _unpack(self._decrypt_with_new_salt(name, ciphertext) or b"")
+            return _unpack(decrypt(ciphertext[_IV_AT:_BODY_AT], ciphertext[_BODY_AT:], name))
+        except (InvalidTag, msgspec.DecodeError):
             return None
 
     def _decrypt_with_new_salt(self, name: bytes, ciphertext: bytes) -> bytes | None:
@@ -253,7 +260,7 @@ class Decrypter:
             keys = self._keyring.list_candidates()
         else:
             keys = list(self._keyring.needed.values())
-        key = next((each for each in keys if _build_key_prefix(each) == key_prefix), None)
+        key = next((each for each in keys if build_key_prefix(each) == key_prefix), None)
         if key is None or key.id not in self._keyring.loaded:
             if is_endorsed:  # and the log has lost its announcement
                 problem = f"the topic needs a key whose id begins with {key_prefix[1:].hex()}"
@@ -261,11 +268,13 @@ class Decrypter:
             return None
         decrypt: _Gcm = derive_gcm(derive(self._keyring.get_secret(key), CIPHER_PURPOSE), salt).decrypt
         plaintext = decrypt(ciphertext[_IV_AT:_BODY_AT], ciphertext[_BODY_AT:], name)
+        is_valid = is_endorsed or key.id in self._keyring.needed
         if len(self._ciphers) >= CACHED_SALTS:
             self._ciphers.clear()
-        self._ciphers[ciphertext[:_IV_AT]], self.used_keys[key.id] = decrypt, key
-        if first_key is not None:
-            self._has_endorsed |= is_endorsed
+        self._ciphers[ciphertext[:_IV_AT]] = decrypt
+        (self.used_keys if is_valid or first_key is None else self.presumed)[key.id] = key
+        if is_valid and first_key is not None:
+            self.has_endorsed |= is_endorsed
             self._keyring.require(key)
         return plaintext
 
@@ -275,14 +284,13 @@ def has_preamble(batch: Batch) -> bool:
     return any(record[1] is not None and record[1].startswith(PREAMBLE_PREFIX) for record in list(batch.records))
 
 
-def infer_naming(keyring: Keyring, record: LogRecord) -> tuple[Naming, KeyLabel] | None:
-    """Return the naming of a log from one of its records, and the record's key; None unless the record proves them."""
+def infer_naming(keyring: Keyring, record: LogRecord) -> Naming | None:
+    """Return the naming of a log from one of its records; None unless the record proves it."""
     name, ciphertext = record[1] or b"", record[3] if record[2] is None else record[2]
     tag = name.removeprefix(ENCRYPTED_PREFIX)[:TAG_BYTES]
     decrypter = Decrypter(keyring, tag)
-    with contextlib.suppress(msgspec.DecodeError):
-        real_key = _unpack(decrypter.authenticate(name, ciphertext) or b"")[0]
+    if (fields := decrypter.open_record(name, ciphertext)) is not None and fields[0] != name:
         for key in keyring.list_candidates():
-            if real_key != name and Encrypter(keyring, Naming(key, tag), key).hide_name(real_key) == name:
-                return Naming(key, tag), next(iter(decrypter.used_keys.values()))
+            if Encrypter(keyring, Naming(key, tag), key).hide_name(fields[0]) == name:
+                return Naming(key, tag)
     return None

@@ -74,8 +74,9 @@ class RecordGate:
         if not self._log.displacements.has_last_copy:
             return ""
         return (
-            "forged records have the names of real ones, which compaction will remove; if this lasts longer than "
-            f"a leader needs to write them again, restart no replica, and {RESCUE_ADVICE}"
+            "forged records have the names of real ones, which compaction will remove; a leader writes them again, but "
+            "not one of release 0.4.0, so restart such a leader until this replica leads; if the warning stays, "
+            f"restart no other replica, and {RESCUE_ADVICE}"
         )
 
     @property
@@ -122,8 +123,9 @@ class RecordGate:
 
         Raises:
             LogTruncated: compaction has removed a displaced deletion during the replay. This is raised only once,
-                because a writer of the topic can cause the same signs.
+                because a writer of the topic can cause the same signs. See also `SharedLog.confirm_keys`.
         """
+        await self._log.confirm_keys()
         state, displaced = self._state, self._log.displacements.by_name
         self._old_forgeries = self._log.counters.forged_records - len(displaced)
         deleted_names = set(self._log.displacements.deleted_names)
