@@ -3659,8 +3659,8 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               decrypted:
-                description: True if the plain topic has got the data of an encrypted
-                  topic or backup.
+                description: True if a move or a restore has put encrypted data into
+                  the plain topic.
                 type: boolean
               encryption:
                 description: The encryption that is in force. Unset for a plain topic.

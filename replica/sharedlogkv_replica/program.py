@@ -19,6 +19,7 @@ from sharedlogkv.open_files import raise_file_limit
 from sharedlogkv_replica import legacy
 from sharedlogkv_replica.app import App
 from sharedlogkv_replica.config import Config, find_unknown_variables, parse_config
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import ConfigError
 
 logger = logging.getLogger(__name__)
@@ -53,6 +54,8 @@ def run(arguments: Sequence[str], environment: Mapping[str, str]) -> int:
             "the write mode defaults to Leaderless, which has no conditional writes, transactions, leases or undo; "
             "give all replicas of the store the same --write-mode, usually Leader (docs/standalone.md)"
         )
+    if config.await_restore and config.write_mode is not WriteMode.LEADER:
+        logger.warning("--await-restore has no effect, because a restore needs --write-mode Leader")
     for deprecated, successor in settings.replaced.items():
         legacy.warn_once(deprecated, successor)
     if unknown := find_unknown_variables(settings.environment):

@@ -369,8 +369,8 @@ class Reason(StrEnum):
     CHILD_CONFLICT = Row("ChildConflict", Kind.STALL, table=Table.RESOURCE,
         advice="Delete or rename the object in the message, or give the store another name.")
     ENCRYPTION_REMOVED = Row("EncryptionRemoved", Kind.RISK, table=Table.RESOURCE,
-        advice="If this is a mistake, set `spec.encryption`, [move](moving.md#move-to-another-topic) again, and delete "
-        "the plain topic. Otherwise the condition stays, and does no harm.")
+        advice="If this is a mistake, set `spec.encryption`, [move](moving.md#move-to-another-topic) the store, and "
+        "delete the plain topic. Otherwise the condition stays, and does no harm.")
     DEPRECATED_FIELDS = Row("DeprecatedFields", Kind.RISK, table=Table.RESOURCE,
         advice="Replace the fields as the message says.", command=EDIT)
     RELEASE_MISMATCH = Row("ReleaseMismatch", Kind.RISK, table=Table.RESOURCE,

@@ -169,9 +169,10 @@ class Restore:
 
     async def finish(self, keys: int, *, is_decrypted: bool = False) -> None:
         """Open the store, which must have this many keys. `is_decrypted` appears in its status."""
-        flags = {"authEnabled": self._enables_auth, "decrypted": is_decrypted}  # earlier releases refuse the members
+        enable = {"authEnabled": True} if self._enables_auth else {}  # earlier releases refuse these members
+        decrypted = {"decrypted": True} if is_decrypted else {}
         try:
-            await self._send("finish", self._encode({"keys": keys, **{name: True for name in flags if flags[name]}}))
+            await self._send("finish", self._encode({"keys": keys, **enable, **decrypted}))
         except Unauthenticated as error:
             if not self._enables_auth:
                 raise
@@ -181,7 +182,7 @@ class Restore:
         except Refused as error:
             if not is_decrypted or "unknown field `decrypted`" not in str(error):
                 raise
-            await self.finish(keys)
+            await self.finish(keys)  # the status of an earlier release can't tell it
 
     def _encode(self, members: Json) -> bytes:
         return encode_json({"revision": self._revision, **members})

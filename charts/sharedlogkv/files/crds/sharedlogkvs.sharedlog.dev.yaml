@@ -2310,7 +2310,7 @@ spec:
                           description: Name of the backup Job for this loss, which may be gone.
                 decrypted:
                   type: boolean
-                  description: True if the plain topic has got the data of an encrypted topic or backup.
+                  description: True if a move or a restore has put encrypted data into the plain topic.
                 encryption:
                   type: object
                   description: The encryption that is in force. Unset for a plain topic.

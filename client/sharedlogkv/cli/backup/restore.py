@@ -120,9 +120,9 @@ async def restore_file(
         if not with_users and verified.summary.header.accounts is not None:
             verified = verified.leave_out_accounts()
         summary, run = verified.summary, Restore(store)
-        decrypted_source = "" if target.is_encrypted else summary.header.name_encrypted_source("the backup")
-        if decrypted_source:
-            plain_data.warn_of_copy(decrypted_source, "this store")
+        encrypted_source = summary.header.name_encrypted_source("the backup")
+        if decrypts := bool(encrypted_source) and not target.is_encrypted:
+            plain_data.warn_of_copy(encrypted_source, "this store")
         await run.begin(verified.describe(names_origin=target.records_origin))
         if target.leases or (target.keys and target.restore_state == "Running"):
             streams.note(f"the restore replaces {_describe_content(target)}")
@@ -134,7 +134,7 @@ async def restore_file(
                 await run.load(
                     (each for each in _resize_pages(reader) if each[0] in summary.header.page_kinds), advance
                 )
-            await run.finish(summary.totals["items"], is_decrypted=bool(decrypted_source))
+            await run.finish(summary.totals["items"], is_decrypted=decrypts)
         except ClosedByLogin:
             raise
         except BaseException:

@@ -40,11 +40,10 @@ class Allowance:
         if (answer := await ask_rights(store)) is None:
             return cls()
         writable = tuple(map(_parse_range, answer["write"]))
-        is_encrypted = answer.get("encrypted")
-        if is_encrypted is None and answer.get("monitor"):  # release 0.4.0 tells it only in its status
-            is_encrypted = (await read_status(store)).get("encryption")
-        limit_bytes = answer.get("valueLimitBytes")
-        return cls(answer["writeMode"], writable, limit_bytes, answer.get("store", ""), bool(is_encrypted))
+        is_encrypted, may_read_status = answer.get("encrypted", False), answer.get("monitor", False)
+        if "encrypted" not in answer and may_read_status:  # release 0.4.0 tells it only there
+            is_encrypted = bool((await read_status(store)).get("encryption"))
+        return cls(answer["writeMode"], writable, answer.get("valueLimitBytes"), answer.get("store", ""), is_encrypted)
 
     def find_obstacle(self, plan: Plan, max_deletions: int | None) -> CommandFailed | None:
         """Return why the store or the option `--max-deletions` would refuse the plan, or a part of it."""

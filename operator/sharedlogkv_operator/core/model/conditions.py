@@ -51,7 +51,7 @@ CONDITION_TYPES: Final = {
     "LastCopy": "Pods may have data that the topic lacks. The message has the next command. Absent otherwise.",
     "Paused": "An annotation pauses the operator for this resource. Absent otherwise.",
     "Open": "Every client may read and write all keys (`access.mode: Open`). Absent otherwise.",
-    "Decrypted": "The plain topic gets or has got the data of an encrypted topic or backup. Absent otherwise.",
+    "Decrypted": "A move or a restore has put encrypted data into the plain topic, or is doing so. Absent otherwise.",
     "Deprecated": "The spec has a deprecated field or value. Absent otherwise.",
     "FieldsIgnored": "Fields of another release have no effect. Absent otherwise.",
     "Oversized": "A full store would not fit into the memory limit. Absent otherwise.",

@@ -142,6 +142,8 @@ def _judge_pod(pod: PodView, replicas: Replicas, loss: Reason | None, known: Las
     if status is None:
         return loss or (parse_cause(known) if known and (not known.pods or pod.name in known.pods) else None)
     warnings = parse_warnings(status.warnings)
+    if status.version.startswith("0.4.") and Reason.RECORD_LOST in warnings and Reason.FORGED_RECORDS in warnings:
+        return loss or Reason.RECORD_DISPLACED  # this release has no name for it, and does not report the last copy
     if status.is_last_copy or Reason.LOG_DAMAGED in warnings or (loss is not None and pod.name in replicas.maps):
         return next(cause for cause in LOSSES if cause in (loss, *warnings, Reason.LOSS_SUSPECTED))
     return None

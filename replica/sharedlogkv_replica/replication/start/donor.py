@@ -65,7 +65,7 @@ class Donation:
         self._writer = SnapshotWriter(state, window, sends_blocks=terms.takes_blocks)
         self._asked_at = clock.monotonic()
         self.offer = SnapshotOffer(
-            self._writer.position, len(state.store), self._writer.size_bytes, has_no_displaced=True
+            self._writer.position, len(state.store), self._writer.size_bytes, checks_displacements=True
         )
         self.is_complete = False
         self.sent_bytes = 0

@@ -57,14 +57,13 @@ class SnapshotOffer(msgspec.Struct, frozen=True, array_like=True, gc=False):
         position: position of its map.
         keys: number of its keys.
         size_bytes: estimated size of all pieces.
-        has_no_displaced: True if no forged record displaces one of the map (`log/displacements.py`). Release 0.4.0
-            can't tell.
+        checks_displacements: False for release 0.4.0, which donates although forged records may displace its keys.
     """
 
     position: Position
     keys: int
     size_bytes: int
-    has_no_displaced: bool = False
+    checks_displacements: bool = False
 
 
 class DonorLink(Protocol):

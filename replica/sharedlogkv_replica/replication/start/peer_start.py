@@ -174,7 +174,7 @@ class PeerStart:
                 offer = await link.ask(terms)
         except TimeoutError:
             raise StartFailed(Failure.SLOW, "it has not begun a snapshot in time") from None
-        if self.log.keyring is not None and not offer.has_no_displaced:
+        if self.log.keyring is not None and not offer.checks_displacements:
             raise StartFailed(Failure.REFUSED, "its release does not look for records that forged ones displace")
         if is_lagging(offer, end):
             raise StartFailed(Failure.LAGGING, "its snapshot is far behind the log")

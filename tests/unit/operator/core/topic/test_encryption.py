@@ -373,3 +373,13 @@ async def test_a_rescue_without_the_field_moves_to_a_plain_topic():
     await request_move(world, None)
     await world.reconcile()
     assert (applied(world), world.status["topic"]["id"]) == (None, "id-2")
+
+
+@pytest.mark.parametrize(("version", "is_kept"), [("0.4.0", True), ("0.5.0", False)])
+async def test_pods_of_release_0_4_stay_if_forged_records_may_displace_their_keys(version, is_kept):
+    world = await running()
+    report(
+        world, version=version, warnings=[{"reason": name, "message": ""} for name in ("RecordLost", "ForgedRecords")]
+    )
+    await world.reconcile()
+    assert world.status["topic"].get("lastCopy", {}).get("reason") == ("RecordDisplaced" if is_kept else None)
