@@ -33,7 +33,8 @@ Fields:
     successor: The `topic`, its `topicId` and its `bootstrapServers`, if the store has moved there. Otherwise missing.
     lastLeader: The replica with the newest claim that the map has. Unlike `leader`, it outlasts the loss of the log.
     restore: `state` is `None`, `Awaited`, `Running` or `Finished`. The store refuses its clients in `Awaited` and
-        `Running`. `backupRevision` is 0 until a restore begins. The field is null until the whole log is read.
+        `Running`. `backupRevision` is 0 until a restore begins. `decrypted` is true if it has put encrypted data into a
+        plain topic. The field is null until the whole log is read.
     digest.state: `matches` or `differs` from the leader's digest of the map, or `unchecked`. It also `differs` if a
         recount in the background finds damage.
     map: `lastCopy` is true if the map may have data that a new replica could not read from the log. `complete` is
