@@ -313,3 +313,19 @@ async def test_a_backup_has_a_lost_auth_enable_before_the_leader_writes_it_again
     assert follower.logged("stopped following the log")
     reply = await follower.ask("GET", "/v1/backup?accounts=count&format=3", authorization=basic("root"))
     assert reply.json["accounts"]["authEnabled"]
+
+
+@with_users
+async def test_users_without_a_state_record_close_the_store(store):
+    root, _, _ = await close_store(store)
+    start = store.broker.end
+    await add_tenant(root, "shop")
+
+    def lose():
+        store.broker.compaction_lag_seconds = 0
+        store.broker.compact_below(store.broker.end)  # only the newest state record is left
+        store.broker.compaction_lag_seconds = 600
+        store.broker.lose_from(start)
+
+    await restart_all(store, lose)
+    assert await put_at_all(store) == {401}

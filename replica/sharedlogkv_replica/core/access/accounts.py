@@ -238,7 +238,10 @@ class Accounts:
     @property
     def is_in_doubt(self) -> bool:
         """True if the store is open by its records, but the log may have lost an `AuthEnable`."""
-        return not self.is_enabled and (self._is_doubt_logged or self.state_offset < self.trusted_from)
+        has_lost_state = self.state_offset == NO_OFFSET and bool(self.users)  # each change writes a state record
+        return not self.is_enabled and (
+            self._is_doubt_logged or has_lost_state or self.state_offset < self.trusted_from
+        )
 
     @property
     def state(self) -> AuthState:
