@@ -34,7 +34,7 @@ import signal
 from sharedlogkv.cli import __main__
 from sharedlogkv.cli.backup.file_format import BackupWriter
 from sharedlogkv.client.restores import Restore
-BackupWriter.finish = Restore.finish = lambda *_: signal.raise_signal(signal.SIGKILL)
+BackupWriter.finish = Restore.finish = lambda *_, **__: signal.raise_signal(signal.SIGKILL)
 __main__.main()
 """
 

@@ -21,7 +21,7 @@ KILLED_BEFORE_THE_END = """
 import signal
 from sharedlogkv.cli import __main__
 from sharedlogkv.client.restores import Restore
-Restore.finish = lambda *_: signal.raise_signal(signal.SIGKILL)
+Restore.finish = lambda *_, **__: signal.raise_signal(signal.SIGKILL)
 __main__.main()
 """
 

@@ -202,7 +202,7 @@ def test_a_restore_with_users_does_not_pass_for_one_without(start, slkv, closed_
 def interrupt_restore(slkv, closed_backup, monkeypatch):
     """Restores `closed_backup` into a store, without the last step."""
 
-    async def fail(*_):
+    async def fail(*_, **__):
         raise Unavailable("the network is down")
 
     def interrupt(target, **variables):
