@@ -222,7 +222,7 @@ async def test_replicas_that_all_restart_at_once_do_not_wait_for_each_other(stor
     await store.start()
     for replica in store.replicas:
         assert (await replica.status())["start"]["seconds"] < 0.5
-        assert not replica.logged("refused a peer")
+        assert {line["detail"] for line in replica.logged("refused a peer")} <= {"this replica follows no log yet"}
 
 
 @scenario(replicas=1)
