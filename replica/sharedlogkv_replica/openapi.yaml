@@ -1655,7 +1655,7 @@ components:
         valueLimitBytes:
           description: The size of the largest value, and of the largest body of a transaction.
           type: integer
-        encrypted: {description: Whether the topic is encrypted., type: boolean}
+        encrypted: {description: "True for an encrypted topic, and otherwise absent.", type: boolean}
     KeyRanges:
       description: Ascending ranges from `start` (inclusive) to `end` (exclusive). Without an end, there is no upper bound.
       type: array

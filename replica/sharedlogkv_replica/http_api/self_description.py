@@ -20,7 +20,7 @@ class SelfDescriptionEndpoints:
         self._store_name = store_name
         self._state = service.state
         self._status = service.status
-        self._is_encrypted = service.backups.is_encrypted
+        self._encryption = {"encrypted": True} if service.backups.is_encrypted else {}
 
     def route_whoami(self, request: Request, query: bytes, _key: bytes) -> Callable[[], Answer]:
         """Route `GET /v1/whoami`."""
@@ -43,7 +43,7 @@ class SelfDescriptionEndpoints:
                 "writeMode": self._state.write_mode.value,
                 "valueLimitBytes": self._state.value_limit_bytes,
                 "store": self._store_name,
-                "encrypted": self._is_encrypted,
+                **self._encryption,
             }
         )
 

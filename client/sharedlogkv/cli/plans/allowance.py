@@ -41,7 +41,7 @@ class Allowance:
             return cls()
         writable = tuple(map(_parse_range, answer["write"]))
         is_encrypted, may_read_status = answer.get("encrypted", False), answer.get("monitor", False)
-        if "encrypted" not in answer and may_read_status:  # release 0.4.0 tells it only there
+        if not is_encrypted and may_read_status:  # release 0.4.0 tells it only there
             is_encrypted = bool((await read_status(store)).get("encryption"))
         return cls(answer["writeMode"], writable, answer.get("valueLimitBytes"), answer.get("store", ""), is_encrypted)
 
