@@ -885,10 +885,16 @@ spec:
                   type: string
                   description: >-
                     Source of a new replica's data. With "Peer", it copies the data of a running replica and checks it
-                    against the topic. If this fails, or with "Log", it reads the whole topic. The default is Peer with
-                    writeMode Leader, and otherwise Log. A change restarts the replicas one by one.
+                    against the topic, or else loads a snapshot from the topic. If this fails, or with "Log", it reads
+                    the whole topic. The default is Peer with writeMode Leader, and otherwise Log. A change restarts the
+                    replicas one by one.
                   maxLength: 8
                   enum: [Peer, Log, peer, log, PEER, LOG]
+                logSnapshots:
+                  type: boolean
+                  description: >-
+                    Whether the leader appends snapshots to the topic, which shorten a start after the loss of all pods.
+                    Defaults to true. A change restarts the replicas one by one.
                 maxBytes:
                   x-kubernetes-int-or-string: true
                   description: >-
@@ -2491,7 +2497,7 @@ spec:
                         description: Source of the replica's data, Peer or Log.
                       donor:
                         type: string
-                        description: Name of the pod that has sent the data.
+                        description: The pod that has sent the data, or the snapshot in the topic.
                       phase:
                         type: string
                         description: Searching, Receiving, Verifying, Replaying or Done.

@@ -1597,6 +1597,11 @@ spec:
                         + ''.0s'') >= duration(''2s'') && duration(self.lowerAscii()
                         + ''.0s'') <= duration(''60s'')'
                 type: object
+              logSnapshots:
+                description: Whether the leader appends snapshots to the topic, which
+                  shorten a start after the loss of all pods. Defaults to true. A
+                  change restarts the replicas one by one.
+                type: boolean
               maxBytes:
                 description: Size limit of the store, such as 1Gi. It counts all keys
                   and values, and a fixed amount for each key. A write that would
@@ -3159,10 +3164,10 @@ spec:
                     && self.ipFamilyPolicy.lowerAscii() != ''singlestack'''
               startFrom:
                 description: Source of a new replica's data. With "Peer", it copies
-                  the data of a running replica and checks it against the topic. If
-                  this fails, or with "Log", it reads the whole topic. The default
-                  is Peer with writeMode Leader, and otherwise Log. A change restarts
-                  the replicas one by one.
+                  the data of a running replica and checks it against the topic, or
+                  else loads a snapshot from the topic. If this fails, or with "Log",
+                  it reads the whole topic. The default is Peer with writeMode Leader,
+                  and otherwise Log. A change restarts the replicas one by one.
                 enum:
                 - Peer
                 - Log
@@ -3976,7 +3981,8 @@ spec:
                 items:
                   properties:
                     donor:
-                      description: Name of the pod that has sent the data.
+                      description: The pod that has sent the data, or the snapshot
+                        in the topic.
                       type: string
                     fallbackReason:
                       description: The reason why the replica has given up a start

@@ -49,7 +49,7 @@ from sharedlogkv_replica.http_server.server import HttpServer
 from sharedlogkv_replica.http_server.server_state import ServerState
 from sharedlogkv_replica.log.base import SharedLog
 from sharedlogkv_replica.log.keyring import Keyring
-from sharedlogkv_replica.log.open import name_log, open_log
+from sharedlogkv_replica.log.open import complete_log_url, name_log, open_log
 from sharedlogkv_replica.metrics import Metrics, PeerCollector
 from sharedlogkv_replica.peers.address import complete_address, is_wildcard, own_address, parse_address
 from sharedlogkv_replica.peers.endpoint import PeerEndpoint
@@ -68,6 +68,7 @@ from sharedlogkv_replica.replication.resources.shortage_limiter import ShortageL
 from sharedlogkv_replica.replication.settings import ReplicaSettings
 from sharedlogkv_replica.replication.start.peer_start import SMALL_LOG_OFFSETS, PeerStartSettings
 from sharedlogkv_replica.replication.start.progress import Source
+from sharedlogkv_replica.replication.start.publisher import SnapshotPace
 from sharedlogkv_replica.service.audit import AuditLog
 from sharedlogkv_replica.service.clock import CoarseClock
 from sharedlogkv_replica.service.counters import Histogram
@@ -111,6 +112,7 @@ class App:
         jitter: float | None = None,
         hasher: PasswordHasher | None = None,
         small_log_offsets: int = SMALL_LOG_OFFSETS,
+        snapshot_pace: SnapshotPace | None = None,
     ) -> None:
         """Create all parts. Nothing connects or listens yet.
 
@@ -123,6 +125,7 @@ class App:
             jitter: replaces the random number from 0 to 1 that delays this replica's claims.
             hasher: replaces the thread, the cost and the random salts of the hashes of passwords.
             small_log_offsets: replaces the length up to which a log is replayed although a peer could donate.
+            snapshot_pace: replaces the limits of the snapshots in the log. Without it, only a topic gets snapshots.
 
         Raises:
             ConfigError: the URL of the log is invalid, or a file is unreadable or broken.
@@ -151,6 +154,9 @@ class App:
         if leader is not None and self.peer_endpoint is not None:
             connector = self.peer_endpoint.connector
             leader = replace(leader, connect=connector.connect_to, ask_peer=connector.ask_about_map)
+        if snapshot_pace is None and complete_log_url(config.log).startswith("kafka:"):
+            snapshot_pace = SnapshotPace()
+        snapshot_pace = snapshot_pace if config.log_snapshots else None
         settings = ReplicaSettings(
             name=config.name,
             write_mode=config.write_mode,
@@ -160,7 +166,8 @@ class App:
             first_offset=Position(config.first_offset),
             lost_revision=config.lost_revision,
             leader=leader,
-            peer_start=self._build_peer_start(leader, small_log_offsets),
+            peer_start=self._build_peer_start(leader, small_log_offsets, asks_log=snapshot_pace is not None),
+            snapshot_pace=snapshot_pace,
             shed_at_lag_seconds=config.shed_at_lag_seconds,
             idempotency_seconds=config.idempotency_seconds,
             awaits_restore=config.await_restore,
@@ -319,11 +326,14 @@ class App:
             summarize_map=self._summarize_map,
         )
 
-    def _build_peer_start(self, leader: LeaderSettings | None, small_log_offsets: int) -> PeerStartSettings | None:
-        if leader is None or self.peer_endpoint is None or self._config.start_from is Source.LOG:
+    def _build_peer_start(
+        self, leader: LeaderSettings | None, small_log_offsets: int, *, asks_log: bool
+    ) -> PeerStartSettings | None:
+        connect = functools.partial(connect_donor, self.peer_endpoint.connector) if self.peer_endpoint else None
+        if leader is None or not (connect or asks_log) or self._config.start_from is Source.LOG:
             return None
-        connect = functools.partial(connect_donor, self.peer_endpoint.connector)
-        return PeerStartSettings(Donor(leader.name, leader.address), self._config.owner, connect, small_log_offsets)
+        own = Donor(leader.name, leader.address)
+        return PeerStartSettings(own, self._config.owner, connect, asks_log, small_log_offsets)
 
     def _build_peer_server(self, config: Config) -> PeerServer | None:
         if self.peer_endpoint is None or self.replica.leader_mode is None:

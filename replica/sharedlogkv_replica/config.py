@@ -218,7 +218,10 @@ class Config:
     start_from: Source = declare(
         "peer",
         lambda text: parse_member(text, Source),
-        "peer: copy a running replica's state if possible; log: always replay the log",
+        "peer: copy a running replica's state, or else a snapshot in the topic, if possible; log: always replay it",
+    )
+    log_snapshots: bool = declare(
+        "true", parse_boolean, "whether the topic has snapshots for a start without peers: true or false"
     )
     tls_certificate_file: Path | None = declare(
         "", _file, "PEM file of the data port's certificate, with its chain (default: no TLS)"

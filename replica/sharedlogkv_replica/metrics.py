@@ -89,6 +89,9 @@ gauge start_seconds{source}: Duration of the last start, or of the current one u
 gauge start_progress_ratio: Part of the snapshot or the replay that is done, from 0 to 1.
 counter start_fallbacks{reason}: Attempts to start from a peer that were given up, by reason.
 counter snapshots_sent{result}: Snapshots for new replicas, by result (`complete`, `refused`, `aborted`).
+counter log_snapshots: Snapshots that this replica has appended to the log.
+counter log_snapshot_bytes: Bytes of these snapshots, and of those that it has given up.
+gauge log_snapshot_writing: 1 while this replica appends a snapshot; otherwise 0.
 gauge replay_records: Records applied by the last replay.
 gauge replay_seconds: Duration of the last replay, or of the current one until now.
 gauge replay_remaining_seconds: Estimated time until the replay has finished; 0 if there is none.
@@ -264,6 +267,9 @@ def _read_replica(replica: Replica, service: ServiceCounters, http: PortCounters
         "start_progress_ratio": start.ratio or 0,
         "start_fallbacks": {failure.value: start.fallbacks[failure] for failure in Failure},
         "snapshots_sent": {result.value: replica.donor.results[result] for result in Result},
+        "log_snapshots": replica.publisher.snapshots if replica.publisher else 0,
+        "log_snapshot_bytes": replica.publisher.written_bytes if replica.publisher else 0,
+        "log_snapshot_writing": replica.publisher is not None and replica.publisher.is_writing,
         "replay_records": replay.records if replay else 0,
         "replay_seconds": replay.elapsed(now) if replay else 0,
         "replay_remaining_seconds": (replay.remaining_seconds(now) if replay else None) or 0,

@@ -7,8 +7,9 @@ from random import Random
 
 import pytest
 
-from sharedlogkv_replica.core.records import Position
+from sharedlogkv_replica.core.records import BARRIER, Position
 from sharedlogkv_replica.core.snapshot.layout import PIECE_LIMIT_BYTES
+from sharedlogkv_replica.core.snapshot.records import RecordCutter, RecordJoiner
 from sharedlogkv_replica.errors import BadSnapshot
 from sharedlogkv_replica.replication.start.writer import SnapshotWriter, find_refusal
 from tests.property.varied_log import VariedLog
@@ -94,6 +95,37 @@ def test_keys_and_leases_of_many_parts_may_change_anywhere_while_they_are_sent()
 
         write(1600)
         start_from(SteppedState(broker), broker, log, write)
+
+    virtual_time.run(main())
+
+
+@pytest.mark.parametrize("limit_bytes", [0, 30_000, 200_000, 10**9])
+def test_a_snapshot_in_the_log_has_the_state_and_the_newest_events(limit_bytes: int) -> None:
+    async def main() -> None:
+        random = Random(limit_bytes)
+        broker, log = begin_log(random, size=40, value_sizes=SMALL_VALUES)
+        for _ in range(60):
+            log.write_keys(30)
+        donor = make_donor(log, SteppedState(broker))
+        writer = SnapshotWriter(donor.state, donor.window, sends_blocks=True, history_bytes=limit_bytes)
+        cutters, start = [RecordCutter(writer.position + other, data_bytes=1000) for other in range(2)], broker.end
+        for piece in [*iter(writer.next_piece, None), b""]:
+            for own, rival in zip(*(cutter.cut(piece) for cutter in cutters), strict=True):
+                broker.append([own, rival, BARRIER][: random.randint(1, 3)])
+        writer.close()
+        joiner = RecordJoiner()
+        pieces = [piece for record in broker._records if record[0] >= start and (piece := joiner.add(record))]
+        new = SteppedState(broker).load(pieces)
+        assert new.state.recorder.history.size_bytes <= limit_bytes + 100_000, "its newest chunk is not packed"
+        log.write_keys(300)
+        log.confirm(donor.read().state)
+        histories = [each.read().state.recorder.history for each in (new, donor)]
+        oldest_revision = histories[0].oldest_revision
+        assert (oldest_revision == histories[1].oldest_revision) == (limit_bytes == 10**9)
+        found, expected = (
+            each.events.read(each.events.number_after(oldest_revision), each.events.end) for each in histories
+        )
+        assert (found, new.state.digest_check.matched_at) == (expected, broker.end - 1)
 
     virtual_time.run(main())
 

@@ -10,6 +10,7 @@ from tests.simulation.donor_faults import DONOR_FAULTS
 from tests.simulation.encryption_faults import ENCRYPTION_FAULTS
 from tests.simulation.faults import FAULTS, MAP_FAULTS
 from tests.simulation.settings import Loss
+from tests.simulation.snapshot_faults import SNAPSHOT_FAULTS
 from tests.simulation.world.world import Message
 
 
@@ -47,6 +48,8 @@ class Rare(enum.StrEnum):
     FULL_QUOTA = "a write exceeds a quota"
 
     PEER_START = "a replica starts from a peer"
+    SNAPSHOT_START = "a replica starts from a snapshot in the log"
+    UNFINISHED_SNAPSHOT = "a leader gives up a snapshot in the log"
     INTERRUPTED_SNAPSHOT = "a snapshot is interrupted"
     WRITE_DURING_SNAPSHOT = "keys change while a donor sends a snapshot in several parts"
     WRONG_SNAPSHOT = "a wrong snapshot is rejected"
@@ -95,9 +98,8 @@ _DRAWN_STATES: Final = (
 DRAWN: Final = (*(mode.value for mode in WriteMode), *Loss, *_DRAWN_STATES)
 """The goals that follow from a seed's draws, whatever the timing. So one seed is enough for each."""
 
-GOALS: Final = sorted(
-    {*Rare, *JUDGED, *DRAWN, *(fault.__name__ for fault in (*FAULTS, *DONOR_FAULTS, *MAP_FAULTS, *ENCRYPTION_FAULTS))}
-)
+_ALL_FAULTS: Final = (*FAULTS, *DONOR_FAULTS, *MAP_FAULTS, *ENCRYPTION_FAULTS, *SNAPSHOT_FAULTS)
+GOALS: Final = sorted({*Rare, *JUDGED, *DRAWN, *(fault.__name__ for fault in _ALL_FAULTS)})
 """All that the fixed seeds must reach."""
 
 _GIVEN_UP: Final = "a start from a peer was given up"
@@ -107,6 +109,8 @@ _MESSAGES: Final = {
     "a standby reaches the log and this leader does not, so it hands over": Rare.CUT_OFF_LEADER,
     "most peers can't reach this leader, so it hands over": Rare.CUT_OFF_LEADER,
     "started from a peer": Rare.PEER_START,
+    "started from a snapshot": Rare.SNAPSHOT_START,
+    "gave up a snapshot in the log": Rare.UNFINISHED_SNAPSHOT,
     f"{_GIVEN_UP}: interrupted": Rare.INTERRUPTED_SNAPSHOT,
     f"{_GIVEN_UP}: differs": Rare.WRONG_SNAPSHOT,
     f"{_GIVEN_UP}: damaged": Rare.WRONG_SNAPSHOT,

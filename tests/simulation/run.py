@@ -144,6 +144,7 @@ def _build_store(world: World, settings: Settings, folder: Path) -> Store:
     )
     store.set_options({"access-file": write_access_file(settings, folder), "topic-id": store.broker.log_id})
     store.access_token, appends = ADMIN_TOKEN, world.chance("appends")
+    store.snapshot_pace = settings.snapshot_pace
     world.network.far[BROKER_HOST] = settings.far_seconds
     store.broker.shows_only_durable_records = not settings.is_old_broker
     store.broker.draw_write_seconds = lambda: settings.append_seconds * appends.lognormvariate(0, 0.5)

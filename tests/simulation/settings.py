@@ -11,11 +11,13 @@ from dataclasses import dataclass, field, replace
 from typing import Final, Self, TypeVar
 
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
+from sharedlogkv_replica.replication.start.publisher import SnapshotPace
 from tests.chaos.replicas import ETCD_PORT
 from tests.simulation.clients.etcd import PROGRESS_SECONDS
 from tests.simulation.donor_faults import DONOR_FAULTS
 from tests.simulation.encryption_faults import ENCRYPTION_FAULTS
 from tests.simulation.faults import FAULTS, MAP_FAULTS, Breakage, fall_behind_compaction, kill
+from tests.simulation.snapshot_faults import SNAPSHOT_FAULTS
 
 T = TypeVar("T")
 
@@ -90,6 +92,7 @@ class Settings:
         is_encrypted: True if the replicas encrypt the topic.
         far_seconds: additional time of each packet to or from the broker.
         has_one_keeper: True if one process lives through all losses, and is misled after each.
+        snapshot_pace: the limits of the snapshots in the log. With the default, a run has none.
     """
 
     write_mode: WriteMode
@@ -112,6 +115,7 @@ class Settings:
     is_encrypted: bool
     far_seconds: float
     has_one_keeper: bool
+    snapshot_pace: SnapshotPace = field(default_factory=SnapshotPace)
 
     @classmethod
     def choose(cls, chance: random.Random) -> Self:
@@ -163,8 +167,11 @@ class Settings:
             has_one_keeper=has_one_keeper,
         )
         if settings.is_encrypted:
-            return replace(settings, faults=faults + some(ENCRYPTION_FAULTS[: None if has_leader else -1], 0.8))
-        return settings
+            faults += some(ENCRYPTION_FAULTS[: None if has_leader else -1], 0.8)
+        if has_leader and chance.random() < 0.6:
+            pace = SnapshotPace(chance.choice((3, 30)), chance.choice((2000, 30_000)), chance.choice((2, 20)), 1000)
+            return replace(settings, faults=faults + some(SNAPSHOT_FAULTS, 0.6), snapshot_pace=pace)
+        return replace(settings, faults=faults)
 
     @property
     def has_leader(self) -> bool:

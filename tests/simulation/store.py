@@ -9,6 +9,7 @@ from typing import Any, Final
 from sharedlogkv_replica.app import App
 from sharedlogkv_replica.config import parse_config
 from sharedlogkv_replica.core.records import LogRecord
+from sharedlogkv_replica.replication.start.publisher import SnapshotPace
 from tests.chaos.http_client import ADMIN_PORT, HTTP_PORT
 from tests.chaos.log_watch import LogContents
 from tests.simulation.world.log import BROKER_HOST, Broker, RemoteLog
@@ -75,7 +76,8 @@ class Replica:
     async def _run(self, process: HostProcess) -> None:
         config = parse_config([f"--{name}={value}" for name, value in self.options.items()], {})
         log = RemoteLog(self._store.broker, process.network, self.name, expected_id=config.topic_id)
-        self.app = App(config, log=log, meter=self.meter, hasher=build_quick_hasher(), small_log_offsets=0)
+        hasher, pace = build_quick_hasher(), self._store.snapshot_pace
+        self.app = App(config, log=log, meter=self.meter, hasher=hasher, small_log_offsets=0, snapshot_pace=pace)
         try:
             await self.app.run()
         except Exception as error:  # noqa: BLE001 # the process would end with a traceback
@@ -190,6 +192,7 @@ class Store:
         clients: the connections of `Replica.connect`, which stay open until the end.
         access_token: the credentials of `Replica.ask`; empty for none.
         start_listeners: called before a replica starts. They may change its options.
+        snapshot_pace: the limits of the snapshots in the log, for all later starts.
     """
 
     def __init__(self, world: World, folder: Path, options: Mapping[str, object], **log_settings: Any) -> None:
@@ -199,6 +202,7 @@ class Store:
         self.clients: list[Client] = []
         self.access_token = ""
         self.start_listeners: list[Callable[[Replica], None]] = []
+        self.snapshot_pace = SnapshotPace()
         self._folder = folder
         self._options = {**_OPTIONS, **options}
 

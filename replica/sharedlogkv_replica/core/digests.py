@@ -56,6 +56,32 @@ class Donor(NamedTuple):
     address: str
 
 
+class SnapshotNote(NamedTuple):
+    """The state of the snapshots in the log, which each leader passes on. The fields never fall, and 0 means none.
+
+    Attributes:
+        offset: the first record of the newest whole snapshot.
+        loaded_at: the position at which a replica has last started from a snapshot in the log.
+        audited_at: the position at which the last audit after such a start began.
+    """
+
+    offset: int = 0
+    loaded_at: int = 0
+    audited_at: int = 0
+
+    @property
+    def awaits_audit(self) -> bool:
+        """True if a start has skipped records that no audit has read since."""
+        return self.loaded_at > self.audited_at
+
+    def merge(self, other: "SnapshotNote") -> "SnapshotNote":
+        """Return the knowledge of both notes."""
+        return SnapshotNote(*map(max, self, other))
+
+
+NO_SNAPSHOT: Final = SnapshotNote()
+
+
 @dataclass(frozen=True, slots=True)
 class Digest:
     """The leader's state before a batch.
@@ -67,6 +93,7 @@ class Digest:
         donors: replicas that can send a snapshot, the best one first.
         request_sum: the request ids at this position.
         first_offset: the leader's accepted beginning of the log. A map with another one rightly has other keys.
+        snapshot_note: tells a cold start where to begin.
     """
 
     log_id: str
@@ -75,6 +102,7 @@ class Digest:
     donors: tuple[Donor, ...] = ()
     request_sum: RequestSum | None = None
     first_offset: int = 0
+    snapshot_note: SnapshotNote = NO_SNAPSHOT
 
     def describes(self, log_id: str | None, offset: int) -> bool:
         """Return whether the digest counts in a header at this offset of this log."""
@@ -95,6 +123,8 @@ def encode_digest(digest: Digest) -> dict[str, object]:
         fields["donors"] = [list(donor) for donor in digest.donors]
     if digest.request_sum is not None:
         fields["requests"] = list(digest.request_sum)
+    if digest.snapshot_note != NO_SNAPSHOT:
+        fields["snapshot"] = list(digest.snapshot_note)
     return fields
 
 
@@ -110,14 +140,22 @@ def decode_digest(fields: object) -> Digest | None:
 
 def _decode_fields(fields: Mapping[str, object]) -> Digest:
     keys, leases, records = _items(fields["sums"])
+    position = Position(_integer(fields["position"]))
     return Digest(
         log_id=str(fields["topic"]),
-        position=Position(_integer(fields["position"])),
+        position=position,
         sums=Sums(_integer(keys), _integer(leases), _integer(records)),
         donors=tuple(_decode_donor(each) for each in _items(fields.get("donors", []))),
         request_sum=_decode_request_sum(fields["requests"]) if "requests" in fields else None,
         first_offset=_integer(fields.get("firstOffset", 0)),
+        snapshot_note=_decode_snapshot_note(fields["snapshot"], position) if "snapshot" in fields else NO_SNAPSHOT,
     )
+
+
+def _decode_snapshot_note(item: object, position: int) -> SnapshotNote:
+    offset, loaded_at, audited_at = [_integer(each) for each in _items(item)[:3]]
+    note = SnapshotNote(offset, loaded_at, audited_at)
+    return note if 0 <= min(note) <= max(note) <= position else NO_SNAPSHOT
 
 
 def _decode_request_sum(item: object) -> RequestSum:

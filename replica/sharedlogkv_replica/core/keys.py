@@ -29,6 +29,9 @@ ENCRYPTED_PREFIX: Final = b"\x00Slkv/e/"
 ANNOUNCEMENT_PREFIX: Final = b"\x00Slkv/key/"
 """The keys of an encrypted log's first record, its encrypted records, and its later keys (`log/encrypted/`)."""
 
+SNAPSHOT_PREFIX: Final = b"\x00Slkv/snapshot/"
+"""The keys of a snapshot in the log (`core/snapshot/records.py`)."""
+
 _RESERVED: Final = re.compile(rb"\x00(?:[A-Z](?:[\s!-~]?|[\s!-~]{3,})|P[-+\s0-9]{2})")
 _OWN_LETTER_KEYS: Final = frozenset({b"\0B", b"\0L", b"\0N", b"\0S", b"\0T", b"\0U"})
 _LEASE_KEY: Final = re.compile(rb"\x00E[0-9a-f]{%d}" % LEASE_ID_DIGITS)

@@ -46,7 +46,8 @@ from sharedlogkv_replica.replication.resources.meter import Meter
 from sharedlogkv_replica.replication.settings import ReplicaSettings
 from sharedlogkv_replica.replication.start.donor import SnapshotDonor
 from sharedlogkv_replica.replication.start.peer_start import PeerStart, PeerStartSettings
-from sharedlogkv_replica.replication.start.progress import Source, StartProgress
+from sharedlogkv_replica.replication.start.progress import Phase, StartProgress
+from sharedlogkv_replica.replication.start.publisher import Publisher
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
 from sharedlogkv_replica.replication.tenants.quota_keeper import QuotaKeeper
 from sharedlogkv_replica.replication.write_path import VALUE_OVERHEAD_BYTES, build_write_path
@@ -85,6 +86,7 @@ class Replica:
         state: the map with its position, revision and readiness, and the reads that wait for it.
         follower: keeps the map up to date with the log.
         donor: takes snapshots for new replicas.
+        publisher: appends snapshots to the log; None if this replica writes none.
         log_monitor: notices deleted records, new partitions and new settings of the log.
         repairer: carries out the verdict about the map.
         load_shedder: refuses reads while the map is too far behind.
@@ -141,10 +143,17 @@ class Replica:
         self._auditor = Auditor(
             self.name, log, self.follower, log_monitor=self.log_monitor, committer=path.barrier_committer
         )
+        self.publisher = self._build_publisher()
+
+    def _build_publisher(self) -> Publisher | None:
+        pace, mode = self._settings.snapshot_pace, self.leader_mode
+        if pace is None or mode is None or self.barrier_committer is None:
+            return None
+        return Publisher(self.donor, mode.committer, self.barrier_committer, pace, request_audit=self._auditor.request)
 
     def _build_follower(self, *, is_read_only: bool) -> Follower:
         peer_start, age_seconds = self._settings.peer_start, self.state.meter.read_age_seconds()
-        start = StartProgress(Source.LOG if peer_start is None else Source.PEER, age_seconds=age_seconds)
+        start = StartProgress(Phase.REPLAYING if peer_start is None else Phase.SEARCHING, age_seconds=age_seconds)
         return Follower(
             self.log,
             self.state,
@@ -178,6 +187,8 @@ class Replica:
         window_seconds = min(description.compaction_lag_seconds, self._settings.idempotency_seconds or math.inf)
         self.window.window_ms = max(window_seconds, MIN_WINDOW_SECONDS) * 1000
         self.window.compaction_lag_ms = description.compaction_lag_seconds * 1000
+        if self.publisher is not None:
+            self.publisher.description = description
         if self.committer is not None:
             self.committer.queue.batch_limit_bytes = description.batch_limit_bytes
             self.committer.queue.record_growth_bytes = description.record_growth_bytes
@@ -258,6 +269,8 @@ class Replica:
             tasks.create_task(self.log_monitor.run(), name="log-monitor")
             tasks.create_task(self.load_shedder.run(), name="load-shedder")
             tasks.create_task(recount_regularly(self.state), name="recounter")
+            if self.publisher is not None:
+                tasks.create_task(self.publisher.run(), name="publisher")
             self.write_path.start(tasks)
 
     async def keep_map(self) -> None:

@@ -7,6 +7,7 @@ from sharedlogkv_replica.core.records import Position
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.start.peer_start import PeerStartSettings
+from sharedlogkv_replica.replication.start.publisher import SnapshotPace
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -24,6 +25,7 @@ class ReplicaSettings:
         lost_revision: clients may know the revisions up to this one from another log.
         leader: settings for the election; required in the write mode `Leader`, and only there.
         peer_start: settings for a start from a peer; None if the replica replays the log.
+        snapshot_pace: None if the replica appends no snapshots to the log.
         shed_at_lag_seconds: largest lag that the map should have. Reads are refused before the lag gets larger;
             0 disables this.
         idempotency_seconds: limit of the time for which requests are remembered; None: the log's compaction lag.
@@ -47,3 +49,4 @@ class ReplicaSettings:
     awaits_restore: bool
     is_moving_in: bool = False
     records_users: bool = True
+    snapshot_pace: SnapshotPace | None = None

@@ -63,14 +63,14 @@ DECISIONS = {
     MapParts: Decision(
         "revisions compact_revision previous_compact_revision urls restore is_stop_recorded checkpoint_epoch lag "
         "superseded_records last_leader",
-        {TAIL: "last_record last_record_ms freshness"},
+        {TAIL: "last_record last_record_ms freshness snapshot_note"},
     ),
     Store: Decision(
         "_map data_bytes key_sum leases own_records quotas",
         {
             SETTING: "max_bytes quota_users",
             PROCESS: "_loader garbage skipped_records records_without_rev digests_at_headers sums_load load_base "
-            "refused_bytes",
+            "refused_bytes _puts _deletions _put_bytes",
             REFUSED: "foreign",
             CLEARED_BY_ROLLOUT: "left_out",
         },

@@ -47,8 +47,9 @@ WITHOUT_FEATURE = {
     "history.retentionSeconds",
     "history.recordUsers",
     "console.enabled",
+    "logSnapshots",
 }
-"""The settings that are older than the features, or whose variable every release reads."""
+"""The settings that are older than the features, whose variable every release reads, or that only gain speed."""
 
 WITH_ONE_SPELLING = {"PreferSameZone", "Wait", "Rescue"}
 """New words of enums. Each further spelling is one more that an admission policy can miss."""

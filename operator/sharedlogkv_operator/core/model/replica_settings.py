@@ -70,6 +70,7 @@ SETTINGS: Final = (
     Setting("access.users[].limits.writeBytesPerSecond", None, Feature.WRITE_LIMIT, neutral=0),
     Setting("access.limits.readBytesPerSecond", None, Feature.READ_LIMIT, neutral=0),
     Setting("access.users[].limits.readBytesPerSecond", None, Feature.READ_LIMIT, neutral=0),
+    Setting("logSnapshots", "SLKV_REPLICA_LOG_SNAPSHOTS", None, Scope.LEADER_MODE),
 )
 """Add new rows at the end, because another order of the variables restarts the stores that have them."""
 

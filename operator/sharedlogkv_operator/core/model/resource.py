@@ -368,6 +368,7 @@ class Spec(ApiStruct, frozen=True, kw_only=True):
     replicas: int  # `parse_resource` sets 0 for a suspended store
     autoscaling: Autoscaling
     start_from: StartSource | None = None
+    log_snapshots: bool | None = None
     max_bytes: Bytes | None = None
     image: str | None = None
     resources: Mapping[str, object] = {}

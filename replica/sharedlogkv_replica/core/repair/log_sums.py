@@ -21,7 +21,7 @@ from sharedlogkv_replica.core.control_records import (
     decode_control_record,
 )
 from sharedlogkv_replica.core.digests import Sums
-from sharedlogkv_replica.core.keys import is_own_record, is_user_key
+from sharedlogkv_replica.core.keys import SNAPSHOT_PREFIX, is_own_record, is_user_key
 from sharedlogkv_replica.core.lease.lease_records import LEASE_KEY_PREFIX, decode_lease, hash_lease
 from sharedlogkv_replica.core.records import BARRIER_KEY, START, Batch, LogRecord, Offset, Position
 from sharedlogkv_replica.core.repair.common_prefix import CommonPrefix
@@ -125,7 +125,7 @@ class LogSums:
                 self._forget_samples(below=offset)
             if key == BATCH_HEADER_KEY:
                 self._add_header(offset, value)
-            elif key is not None and key != BARRIER_KEY:
+            elif key is not None and key != BARRIER_KEY and not key.startswith(SNAPSHOT_PREFIX):
                 self._add_entry(key, record, is_compactable=origin.logged_ms <= compactable_ms)
 
     def _forget_samples(self, *, below: int) -> None:

@@ -77,22 +77,36 @@ _decode_items: Final = msgspec.msgpack.Decoder(list[_Item]).decode
 
 @final
 class HistorySource:
-    """The history as it is now. The map must be complete.
+    """The history as it is now, without the older chunks that exceed `limit_bytes`. The map must be complete.
 
     Attributes:
         size_bytes: approximate size of all parts.
     """
 
-    def __init__(self, history: History) -> None:
+    def __init__(self, history: History, limit_bytes: int | None = None) -> None:
         self.size_bytes = history.size_bytes
         self._events = history.events
-        self._head: _Head | None = _build_head(history)
+        head = _build_head(history)
+        self._head: _Head | None = head
         self._unsent, self._last_revisions, newest = history.events.copy_chunks()
         self._unsent.append(newest)
         self._last_revisions.append(history.revision)
+        if limit_bytes is not None and self.size_bytes > limit_bytes:
+            self._leave_out_older(head, limit_bytes)
         self._dropped_bytes: list[int] = []  # of the first unsent chunks, which the history has dropped
         self._numbers: dict[int, int] = {}  # of the sent values, by their `id`
         self._items = self._list_items()
+
+    def _leave_out_older(self, head: _Head, limit_bytes: int) -> None:
+        sizes = itertools.accumulate(chunk.size_bytes for chunk in reversed(self._unsent))
+        fitting = list(itertools.takewhile(lambda size_bytes: size_bytes <= limit_bytes, sizes))
+        left_out = len(self._unsent) - len(fitting)
+        if not fitting:
+            self._unsent.append(Chunk(self._events.end).copy_sealed())
+            self._last_revisions.append(self._last_revisions[-1])
+        head.oldest_revision = max([head.oldest_revision, *self._last_revisions[:left_out][-1:]])
+        del self._unsent[:left_out], self._last_revisions[:left_out]
+        head.first_event, self.size_bytes = self._unsent[0].first, max(fitting, default=0)
 
     @property
     def pinned_bytes(self) -> int:

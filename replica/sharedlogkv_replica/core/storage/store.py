@@ -5,7 +5,7 @@ small value, and a large value itself (`entries.py`).
 """
 
 from collections.abc import Container, Iterable, Iterator, Sequence
-from typing import Final, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 
 from sharedlogkv_replica.core.control_records import BATCH_HEADER_KEY
 from sharedlogkv_replica.core.digests import Sums
@@ -47,6 +47,14 @@ COUNT_SLICE_KEYS: Final = 1000
 _COUNT_START_KEYS: Final = 10  # finding the beginning of a range takes as long as counting this many keys
 
 
+class ChangeCounts(NamedTuple):
+    """The numbers of some changes of users' keys. `put_bytes` is the size of the keys and values of the puts."""
+
+    puts: int
+    deletions: int
+    put_bytes: int
+
+
 class Store:
     """Map from keys to versioned values, with ordered scans.
 
@@ -73,8 +81,11 @@ class Store:
     """
 
     __slots__ = (
+        "_deletions",
         "_loader",
         "_map",
+        "_put_bytes",
+        "_puts",
         "data_bytes",
         "digests_at_headers",
         "foreign",
@@ -96,6 +107,7 @@ class Store:
     def __init__(self, max_bytes: int = NO_LIMIT) -> None:
         self._map = SortedMap()
         self._loader: BulkLoader | None = None
+        self._puts = self._deletions = self._put_bytes = 0
         self.garbage = Garbage()
         self.data_bytes = 0
         self.max_bytes = max_bytes
@@ -172,7 +184,7 @@ class Store:
         data, loader, leases, key_sum = self._map, self._loader, self.leases, self.key_sum
         self.digests_at_headers.clear()
         has_quotas, has_sums = bool(self.quotas.all), loader is None or self.sums_load
-        grown = skipped = uncounted = 0
+        removed_bytes = skipped = uncounted = puts = put_bytes = 0
         origin, packed = NO_ORIGIN, NO_PACKED_ORIGIN
         reserved: list[LogRecord] = []
         record_list, origin_list = list(records), list(origins)  # compiled code reads a list without a call
@@ -213,21 +225,31 @@ class Store:
             if has_quotas:
                 self.quotas.add(key, entry_size(key, value) - (0 if old is None else entry_size(key, old[1])))
             if old is not None:
-                grown -= len(key) + len(old[1])
+                removed_bytes += len(key) + len(old[1])
                 if lease_id := lease_of(old[0]):
                     leases.detach(lease_id, key)
             if value is not None:
-                grown += len(key) + len(value)
+                puts += 1
+                put_bytes += len(key) + len(value)
                 if lease_id := lease_of(rev):
                     leases.attach(lease_id, key)
         self._append(appended)
-        self.data_bytes += grown
+        self.data_bytes += put_bytes - removed_bytes
+        self._puts += puts
+        self._put_bytes += put_bytes
+        self._deletions += len(record_list) - skipped - puts
         self.skipped_records += skipped
         self.records_without_rev += uncounted
         key_count = len(self)
         assert self.data_bytes >= key_count > 0 or self.data_bytes == key_count == 0, "the size fits the keys"
         leases.assert_counts(key_count)
         return reserved
+
+    def take_changes(self) -> ChangeCounts:
+        """Return the changes that `apply` has made since the last call."""
+        counts = ChangeCounts(self._puts, self._deletions, self._put_bytes)
+        self._puts = self._deletions = self._put_bytes = 0
+        return counts
 
     def _append(self, entries: list[bytes]) -> None:
         """Move ascending entries to the end of the map."""
@@ -304,6 +326,7 @@ class Store:
             self._loader.abandon(self.garbage)
             self._loader = None
         self._map.clear(self.garbage)
+        self.take_changes()
         self.data_bytes = 0
         self.left_out = LeftOutRecords()
         self.foreign.clear()

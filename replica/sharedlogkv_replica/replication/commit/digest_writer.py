@@ -42,9 +42,8 @@ class DigestWriter:
         if state.log_id is None or not state.has_map or state.digest_check.has_doubt():
             return header
         request_sum = self._window.summarize(state.parts.lag.applied_ms)
-        digest = Digest(
-            state.log_id, state.position, state.store.digest, self.list_donors(), request_sum, state.first_offset
-        )
+        donors, note = self.list_donors(), state.parts.snapshot_note
+        digest = Digest(state.log_id, state.position, state.store.digest, donors, request_sum, state.first_offset, note)
         extended = replace(header, digest=digest)
         batch = [encode_control_record(extended), *entries]
         if sum(entry_bound_bytes(entry) for entry in batch) <= room_bytes:

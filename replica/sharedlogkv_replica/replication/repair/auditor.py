@@ -1,7 +1,8 @@
 """Runs audits (`core/repair/audit.py`), in every write mode. The map serves meanwhile.
 
 An audit begins if the map has new trouble, or if another replica reports that its map is unlike this one. It is
-repeated at growing intervals while the trouble or the log's damage lasts, because a person may repair the broker.
+repeated at growing intervals while the trouble or the log's damage lasts, because a person may repair the broker. An
+audit also follows a start from a snapshot in the log (`replication/start/publisher.py`).
 
 For a detached map, an audit asks what a replay would lose:
 
@@ -21,6 +22,7 @@ from typing import Final
 
 from sharedlogkv_replica.aio import clock, idle
 from sharedlogkv_replica.core.control_records import NUMBERING_KEY, DamageEnd, LossReport, RepairStage
+from sharedlogkv_replica.core.digests import SnapshotNote
 from sharedlogkv_replica.core.records import Position
 from sharedlogkv_replica.core.repair.audit import Finding, MapMarks, find_start_of_loss, judge
 from sharedlogkv_replica.core.repair.common_prefix import CommonPrefix
@@ -75,6 +77,13 @@ class Auditor:
         self._repeat_seconds = FIRST_REPEAT_SECONDS
         self._is_finding_told = True
         self._log_watch: asyncio.Task[None] | None = None
+        self._wake = self._state.checks.watch()
+        self._requested: SnapshotNote | None = None  # the note that has called for an audit
+
+    def request(self) -> None:
+        """Audit the records that a start from a snapshot has skipped."""
+        self._requested = self._requested or self._state.parts.snapshot_note
+        self._wake.set()
 
     async def run(self) -> None:
         """Audit whenever it is due, until cancelled."""
@@ -82,7 +91,7 @@ class Auditor:
             await self._audit_when_due()
 
     async def _audit_when_due(self) -> None:
-        wake = self._state.checks.watch()
+        wake = self._wake
         while True:
             wake.clear()
             causes = self._list_causes()
@@ -106,7 +115,7 @@ class Auditor:
         evidence = self._state.evidence
         if not (self._state.has_map or evidence.detachment) or not self._state.is_log_open:
             return frozenset()
-        causes: set[Hashable] = set()
+        causes: set[Hashable] = set() if self._requested is None else {self._requested}
         if evidence.trouble != Trouble() or evidence.finding is Finding.REFUTED:
             causes.add(evidence.trouble)
         if evidence.is_log_suspect or evidence.damage is not None:
@@ -118,13 +127,16 @@ class Auditor:
 
     async def _audit(self, causes: frozenset[Hashable]) -> None:
         evidence, began_at = self._state.evidence, clock.monotonic()
-        trouble, marks = evidence.trouble, self._find_marks()
+        trouble, marks, parts, position = evidence.trouble, self._find_marks(), self._state.parts, self._state.position
         finding = await self._examine(trouble, marks)
         if finding is None:
             return
         seconds = clock.monotonic() - began_at
         logger.info("audited the log", extra={"finding": finding.value, "seconds": round(seconds, 3)})
         evidence.note_finding(finding, trouble, marks)
+        if parts.snapshot_note.awaits_audit:
+            parts.snapshot_note = parts.snapshot_note.merge(SnapshotNote(audited_at=position))
+        self._requested = None
         self._state.judge()
         is_repetition = causes <= self._answered
         self._repeat_seconds = (

@@ -7,5 +7,7 @@
 | 3 | `receiver.py` takes the pieces, and `loader.py` applies them | `writer.py` makes each piece on request |
 | 4 | the follower applies the tail until a digest matches | the leader appends a heartbeat at once |
 
+If no peer donates, the donor is a snapshot in the log: `publisher.py` appends it, and `log_donor.py` reads it.
+
 `exchange.py` has what both sides share, and `progress.py` what people see.
 """

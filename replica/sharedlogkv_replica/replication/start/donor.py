@@ -60,9 +60,11 @@ class Donation:
         problem: the reason why the donor has ended it; empty otherwise.
     """
 
-    def __init__(self, state: AppliedState, window: IdempotencyWindow, terms: SnapshotTerms) -> None:
+    def __init__(
+        self, state: AppliedState, window: IdempotencyWindow, terms: SnapshotTerms, *, history_bytes: int | None = None
+    ) -> None:
         self._state = state
-        self._writer = SnapshotWriter(state, window, sends_blocks=terms.takes_blocks)
+        self._writer = SnapshotWriter(state, window, sends_blocks=terms.takes_blocks, history_bytes=history_bytes)
         self._asked_at = clock.monotonic()
         self.offer = SnapshotOffer(
             self._writer.position, len(state.store), self._writer.size_bytes, checks_displacements=True

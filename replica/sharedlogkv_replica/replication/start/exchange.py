@@ -7,6 +7,7 @@ from typing import Protocol, TypeAlias
 import msgspec
 
 from sharedlogkv_replica.core.records import Position
+from sharedlogkv_replica.core.snapshot.layout import LAYOUT_VERSION
 from sharedlogkv_replica.errors import NotReady
 
 
@@ -50,6 +51,11 @@ class SnapshotTerms(msgspec.Struct, frozen=True, array_like=True, gc=False):
     takes_blocks: bool = False
 
 
+def build_terms(owner: str, beginning: Position) -> SnapshotTerms:
+    """Return the terms of a replica of this release."""
+    return SnapshotTerms((LAYOUT_VERSION,), owner, beginning, takes_blocks=True)
+
+
 class SnapshotOffer(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The snapshot that a donor has taken.
 
@@ -66,8 +72,22 @@ class SnapshotOffer(msgspec.Struct, frozen=True, array_like=True, gc=False):
     checks_displacements: bool = False
 
 
+class SnapshotLabel(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """The first piece of a snapshot in the log.
+
+    Attributes:
+        terms: the terms that the snapshot meets.
+        offer: describes the snapshot.
+        taken_ms: the time at which it was taken, by the writer's clock.
+    """
+
+    terms: SnapshotTerms
+    offer: SnapshotOffer
+    taken_ms: int
+
+
 class DonorLink(Protocol):
-    """A connection to a donor, for one snapshot. `peers/remote_donor.py` implements it. Callers set the timeouts."""
+    """The source of one snapshot: `peers/remote_donor.py` or `log_donor.py`. Callers set the timeouts."""
 
     @property
     def name(self) -> str:

@@ -9,7 +9,7 @@ from collections import deque
 from typing import Final
 
 from sharedlogkv_replica.aio import clock
-from sharedlogkv_replica.core.reads.completeness import Moment
+from sharedlogkv_replica.core.reads.completeness import MAX_CLOCK_SKEW_MS, Moment
 from sharedlogkv_replica.core.records import START, Position
 from sharedlogkv_replica.core.snapshot.history import HistorySink
 from sharedlogkv_replica.core.snapshot.keys import KeySink
@@ -45,6 +45,11 @@ class SnapshotLoader:
         self._sinks: deque[tuple[Section, Sink]] = deque()  # the unfinished sections
         self._received_bytes = 0
         self.is_complete = False
+
+    def note_taken(self, taken_ms: int) -> None:
+        """Note that the snapshot was taken before it was asked for, at this time of another machine's clock."""
+        age_ms = max(0, self._asked_at.wall_ms - taken_ms) + MAX_CLOCK_SKEW_MS
+        self._asked_at = Moment(self._asked_at.monotonic - age_ms / 1000, self._asked_at.wall_ms - age_ms)
 
     @property
     def progress(self) -> float:

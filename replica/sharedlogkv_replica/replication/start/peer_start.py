@@ -1,7 +1,7 @@
 """Chooses the donors of a new replica, and decides when it replays instead.
 
-A replica asks `MAX_ATTEMPTS` donors at most. A donor that can't be reached does not count, and costs little time: the
-next one is dialed while the first has not answered (RFC 8305, "Happy Eyeballs").
+A replica asks `MAX_ATTEMPTS` peers at most. A peer that can't be reached does not count, and costs little time: the
+next one is dialed while the first has not answered (RFC 8305, "Happy Eyeballs"). The last donor is the log itself.
 
 Only the first map of a process comes from a peer. A replica that has dropped a map has a reason to distrust its peers'
 maps too, and only a replay can compare the log with the dropped map (`core/lost_revisions.py`).
@@ -16,10 +16,9 @@ from typing import Final
 import xxhash
 
 from sharedlogkv_replica.aio.tasks import start_task
-from sharedlogkv_replica.core.digests import Donor
+from sharedlogkv_replica.core.digests import Donor, SnapshotNote
 from sharedlogkv_replica.core.health.readiness import Readiness, Reason
 from sharedlogkv_replica.core.records import Position
-from sharedlogkv_replica.core.snapshot.layout import LAYOUT_VERSION
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.errors import LogTruncated
 from sharedlogkv_replica.log.base import SharedLog
@@ -30,11 +29,13 @@ from sharedlogkv_replica.replication.start.exchange import (
     SnapshotOffer,
     SnapshotTerms,
     StartFailed,
+    build_terms,
 )
 from sharedlogkv_replica.replication.start.loader import SnapshotLoader
-from sharedlogkv_replica.replication.start.progress import Phase, StartProgress
-from sharedlogkv_replica.replication.start.receiver import Receiver
-from sharedlogkv_replica.replication.start.search import NamedDonors, find_donors
+from sharedlogkv_replica.replication.start.log_donor import LogDonor
+from sharedlogkv_replica.replication.start.progress import Phase, Source, StartProgress
+from sharedlogkv_replica.replication.start.receiver import LOG_SECONDS, Receiver
+from sharedlogkv_replica.replication.start.search import NamedDonors, find_donors, find_snapshot_offset
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
 
 logger = logging.getLogger(__name__)
@@ -65,13 +66,15 @@ class PeerStartSettings:
     Attributes:
         own: its name and its address. The log may still name them from an earlier process.
         owner: owner of its store.
-        connect: connects to a donor.
+        connect: connects to a peer; None if the replica has no peers.
+        asks_log: False if the snapshots in the log are ignored.
         small_log_offsets: see `SMALL_LOG_OFFSETS`.
     """
 
     own: Donor
     owner: str
-    connect: ConnectDonor
+    connect: ConnectDonor | None
+    asks_log: bool
     small_log_offsets: int
 
 
@@ -100,6 +103,11 @@ class PeerStart:
     _untried: list[Donor] = field(default_factory=list)
     _attempts_left: int = MAX_ATTEMPTS
     _link: DonorLink | None = None
+    _are_peers_asked: bool = False
+
+    def __post_init__(self) -> None:
+        if self.settings.connect is None:
+            self.progress.source, self._are_peers_asked = Source.LOG, True
 
     async def find_snapshot(self, end: Position) -> Receiver | None:
         """Return the receiver of a donor's snapshot; None if the replica shall replay the log, which ends at `end`.
@@ -113,14 +121,37 @@ class PeerStart:
             return None
         self.state.readiness = Readiness(False, Reason.REPLAYING, "the replica starts from a peer")
         beginning = await self.ask_beginning()
-        terms = SnapshotTerms((LAYOUT_VERSION,), self.settings.owner, beginning, takes_blocks=True)
+        terms = build_terms(self.settings.owner, beginning)
         while self.receiver is None and self.progress.phase is Phase.SEARCHING:
             try:
-                self._link = await self._connect(await self._search(beginning, end))
-                self.receiver = await self._ask(self._link, terms, end)
+                if self._are_peers_asked or self.settings.connect is None:
+                    self.receiver = await self._ask_log(terms, end)
+                else:
+                    self._link = await self._connect(await self._search(beginning, end), self.settings.connect)
+                    self.receiver = await self._ask(self._link, terms, end)
             except StartFailed as error:
                 self.fail(error)
         return self.receiver
+
+    async def _ask_log(self, terms: SnapshotTerms, end: Position) -> Receiver | None:
+        """Return the receiver of the log's newest snapshot. If the log names none, begin the replay."""
+        self.progress.source = Source.LOG
+        offset = None if self._named is None else self._named.snapshot_offset
+        loader = SnapshotLoader(self.state, self.window)
+        try:
+            async with asyncio.timeout(LOG_SECONDS):
+                if offset is None:
+                    log_id, beginning = self.state.log_id, terms.beginning
+                    offset = await find_snapshot_offset(self.log, log_id=log_id, beginning=beginning, end=end)
+                if not offset:
+                    self.progress.enter(Phase.REPLAYING)
+                    return None
+                self._link = link = LogDonor(self.log, offset, end=await self.log.end())
+                offer = await link.ask(terms)
+        except (TimeoutError, LogTruncated) as error:
+            raise StartFailed(Failure.LOG, "the log has not delivered its snapshot") from error
+        loader.note_taken(link.taken_ms)
+        return self._begin_receiving(link, offer, loader)
 
     async def _search(self, beginning: Position, end: Position) -> NamedDonors:
         if self._named is None:
@@ -133,7 +164,7 @@ class PeerStart:
             raise StartFailed(Failure.NO_DONOR, "the log names no replica that can donate")
         return self._named
 
-    async def _connect(self, named: NamedDonors) -> DonorLink:
+    async def _connect(self, named: NamedDonors, connect: ConnectDonor) -> DonorLink:
         """Return a connection to the first donor that answers. Raises `StartFailed` if none does."""
         is_retry = self._attempts_left < MAX_ATTEMPTS  # so the donors were alive after this header
         seconds = ALIVE_SECONDS if is_retry else max(MIN_CONNECT_SECONDS, ALIVE_SECONDS - named.age_ms / 1000)
@@ -145,7 +176,7 @@ class PeerStart:
                 while undialed or dials:
                     if undialed:
                         donor = undialed.pop(0)
-                        dials[start_task(self._dial(donor))] = donor
+                        dials[start_task(_dial(connect, donor))] = donor
                     await asyncio.wait(dials, timeout=pause_seconds, return_when=asyncio.FIRST_COMPLETED)
                     for dial in [dial for dial in dials if dial.done()]:
                         donor = dials.pop(dial)
@@ -162,9 +193,6 @@ class PeerStart:
                     dial.result().close()
         raise StartFailed(Failure.UNREACHABLE, problem)
 
-    async def _dial(self, donor: Donor) -> DonorLink:
-        return await self.settings.connect(donor.address)
-
     async def _ask(self, link: DonorLink, terms: SnapshotTerms, end: Position) -> Receiver:
         self._attempts_left -= 1
         loader = SnapshotLoader(self.state, self.window)
@@ -178,10 +206,13 @@ class PeerStart:
             raise StartFailed(Failure.REFUSED, "its release does not look for records that forged ones displace")
         if is_lagging(offer, end):
             raise StartFailed(Failure.LAGGING, "its snapshot is far behind the log")
+        return self._begin_receiving(link, offer, loader)
+
+    def _begin_receiving(self, link: DonorLink, offer: SnapshotOffer, loader: SnapshotLoader) -> Receiver:
         self.progress.enter(Phase.RECEIVING, donor=link.name)
         fields = {"donor": link.name, "position": offer.position, "keys": offer.keys, "size_bytes": offer.size_bytes}
         logger.info("receiving a snapshot", extra=fields)
-        return Receiver(link, offer, loader, state=self.state, window=self.window, progress=self.progress)
+        return Receiver(link, offer, loader, self.state, self.window, self.progress, is_from_log=self._are_peers_asked)
 
     def fail(self, error: StartFailed) -> None:
         """End the present attempt. The next call of `find_snapshot` makes another one, if any is left."""
@@ -189,9 +220,10 @@ class PeerStart:
         self.close()
         self.progress.fallbacks[error.failure] += 1
         has_next = bool(self._untried) and self._attempts_left > 0
-        self.progress.enter(Phase.SEARCHING if has_next else Phase.REPLAYING)
+        may_ask_log = self.settings.asks_log and not self._are_peers_asked
+        self.progress.enter(Phase.SEARCHING if has_next or may_ask_log else Phase.REPLAYING)
         if not has_next:
-            self.progress.fallback_reason = reason
+            self.progress.fallback_reason, self._are_peers_asked = reason, True
         is_usual = error.failure in (Failure.NO_DONOR, Failure.UNREACHABLE, Failure.REFUSED)
         fields = {"reason": error.failure.value, "detail": reason, "next": "peer" if has_next else "log"}
         logger.log(logging.INFO if is_usual else logging.WARNING, "a start from a peer was given up", extra=fields)
@@ -201,7 +233,10 @@ class PeerStart:
         assert self.receiver is not None, "there was no snapshot"
         fields: dict[str, object] = {"donor": self.progress.donor, "size_bytes": self.receiver.received_bytes}
         fields |= {"keys": len(self.state.store), "seconds": round(self.progress.seconds, 3)}
-        logger.info("started from a peer", extra=fields)
+        logger.info("started from a snapshot" if self.receiver.is_from_log else "started from a peer", extra=fields)
+        if self.receiver.is_from_log:
+            parts = self.state.parts
+            parts.snapshot_note = parts.snapshot_note.merge(SnapshotNote(loaded_at=self.state.position))
         self.close()
 
     def close(self) -> None:
@@ -209,6 +244,10 @@ class PeerStart:
         if self._link is not None:
             self._link.close()
         self._link = self.receiver = None
+
+
+async def _dial(connect: ConnectDonor, donor: Donor) -> DonorLink:
+    return await connect(donor.address)
 
 
 def order_donors(donors: tuple[Donor, ...], own: Donor) -> list[Donor]:

@@ -29,19 +29,20 @@ class StartProgress:
     """The start of the process, or the replay after the last complete map was dropped.
 
     Args:
-        source: the first source that is tried.
+        phase: the first phase.
         age_seconds: time since the process began.
 
     Attributes:
-        donor: name of the donor; None unless the map comes from it.
+        source: the source that is tried, or has given the map. A snapshot in the log counts as the log.
+        donor: name of the donor; None unless the map comes from a snapshot.
         ratio: the part of this phase that is done, from 0 to 1; None if it is unknown.
         fallback_reason: the reason for replaying although a peer was preferred; None otherwise.
         fallbacks: failed attempts to start from a peer, since the process began.
     """
 
-    def __init__(self, source: Source, *, age_seconds: float) -> None:
-        self.source = source
-        self.phase = Phase.SEARCHING if source is Source.PEER else Phase.REPLAYING
+    def __init__(self, phase: Phase, *, age_seconds: float) -> None:
+        self.source = Source.LOG if phase is Phase.REPLAYING else Source.PEER
+        self.phase = phase
         self.donor: str | None = None
         self.ratio: float | None = None
         self.fallback_reason: str | None = None
@@ -56,7 +57,8 @@ class StartProgress:
     def enter(self, phase: Phase, *, donor: str | None = None) -> None:
         """Begin a phase before the last one."""
         self.phase, self.donor, self.ratio = phase, donor, None
-        self.source = Source.LOG if phase is Phase.REPLAYING else Source.PEER
+        if phase is Phase.REPLAYING:
+            self.source = Source.LOG
 
     def finish(self) -> None:
         """Note that the map is complete. A further call changes nothing."""

@@ -17,11 +17,14 @@ from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow, Reque
 from sharedlogkv_replica.errors import BadSnapshot
 from sharedlogkv_replica.replication.start.exchange import DonorLink, Failure, SnapshotOffer, StartFailed
 from sharedlogkv_replica.replication.start.loader import SnapshotLoader
+from sharedlogkv_replica.replication.start.log_donor import require_same_history
 from sharedlogkv_replica.replication.start.progress import Phase, StartProgress
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
 
 PIECE_SECONDS: Final = 4.0
 """Longest wait for one piece."""
+LOG_SECONDS: Final = 30.0
+"""The same for a snapshot in the log. Only a log that has lost its end is silent for so long."""
 GRACE_SECONDS: Final = 3.0
 """Waits that add up to less are no reason to give up."""
 REPLAY_BYTES_PER_SECOND: Final = 5_000_000
@@ -51,6 +54,7 @@ class Receiver:
 
     Attributes:
         offer: the donor's snapshot.
+        is_from_log: True for a snapshot in the log. A replay would wait for the same log, so it is never too slow.
         received_bytes: size of the pieces so far.
     """
 
@@ -60,6 +64,7 @@ class Receiver:
     state: AppliedState
     window: IdempotencyWindow
     progress: StartProgress
+    is_from_log: bool = False
     received_bytes: int = 0
     _digest_timeout: asyncio.Timeout | None = None
     _waited_seconds: float = 0.0
@@ -78,6 +83,7 @@ class Receiver:
             await self._load()
             self.progress.enter(Phase.VERIFYING, donor=self.link.name)
             seconds = DIGEST_SECONDS + len(self.state.store) * DIGEST_SECONDS_PER_KEY
+            seconds += LOG_SECONDS if self.is_from_log else 0
             try:
                 async with asyncio.timeout(seconds) as self._digest_timeout, aclosing(_chain(first, tail)) as batches:
                     yield batches
@@ -110,13 +116,14 @@ class Receiver:
             raise StartFailed(Failure.DAMAGED, "its snapshot has another position than it has announced")
 
     async def _next_piece(self) -> memoryview | None:
-        asked_at = clock.monotonic()
+        asked_at, seconds = clock.monotonic(), LOG_SECONDS if self.is_from_log else PIECE_SECONDS
         try:
-            async with asyncio.timeout(PIECE_SECONDS):
+            async with asyncio.timeout(seconds):
                 piece = await self.link.next_piece()
         except TimeoutError:
-            raise StartFailed(Failure.SLOW, f"it has sent nothing for {PIECE_SECONDS:g} s") from None
-        self._waited_seconds += clock.monotonic() - asked_at
+            raise StartFailed(Failure.SLOW, f"it has sent nothing for {seconds:g} s") from None
+        if not self.is_from_log:
+            self._waited_seconds += clock.monotonic() - asked_at
         return piece
 
     def _check_memory(self) -> None:
@@ -132,6 +139,8 @@ class Receiver:
     def is_verified(self) -> bool:
         """Return whether a digest in the log has matched the state. Raises `StartFailed` if one has not."""
         check = self.state.digest_check
+        if self.is_from_log:
+            require_same_history(self.state.store.own_records, self.offer.position)
         if check.mismatched_at is not None or self.window.check is RequestCheck.DIFFERS:
             raise StartFailed(Failure.DIFFERS, "its snapshot differs from the digest in the log")
         if check.matched_at is None or self.window.check is RequestCheck.PENDING:

@@ -1,4 +1,4 @@
-"""Finds the donors in the last records of the log. The leader names them beside each digest.
+"""Finds the donors in the last records of the log. The leader names them and its newest snapshot beside each digest.
 
 The search ends as soon as one of these is true, so that a store without donors loses little time:
 
@@ -25,6 +25,8 @@ from sharedlogkv_replica.log.base import SharedLog
 
 TAIL_OFFSETS: Final = 256
 """Under load, these records may have no digest. But then the next one comes soon, and large values are not read."""
+SEARCHED_OFFSETS: Final = (16, 256, 4096, 65_536)
+"""The last digest is sought among so many records, one after the other."""
 SEARCH_SECONDS: Final = 5.0
 """Enough for a new connection to another continent. Afterwards, the replica replays the log, which has no limit."""
 HEARTBEAT_MS: Final = 1500
@@ -34,10 +36,14 @@ DIGEST_MS: Final = 500
 
 
 class NamedDonors(NamedTuple):
-    """The donors of a header, and its age when the search began. The age of a later header is 0."""
+    """The donors of a header, and its age when the search began. The age of a later header is 0.
+
+    `snapshot_offset` is `SnapshotNote.offset`. It is None if an earlier header may tell it.
+    """
 
     donors: tuple[Donor, ...]
     age_ms: int
+    snapshot_offset: int | None
 
 
 class _Headers:
@@ -60,7 +66,8 @@ class _Headers:
     def _add_header(self, header: BatchHeader, time_ms: int) -> None:
         self.newest_ms = time_ms
         if header.digest is not None and header.digest.log_id == self._log_id:
-            self.named = NamedDonors(header.digest.donors, max(0, self.began_ms - time_ms))
+            age_ms = max(0, self.began_ms - time_ms)
+            self.named = NamedDonors(header.digest.donors, age_ms, header.digest.snapshot_note.offset)
             self.has_no_digests, self._undigested_since_ms = False, None
             return
         if self._undigested_since_ms is None:
@@ -88,4 +95,24 @@ async def find_donors(log: SharedLog, *, log_id: str | None, beginning: Position
                     if headers.named is not None or headers.has_no_digests or due_ms <= 0:
                         break
                     timeout.reschedule(min(last_deadline, loop.time() + min(due_ms, HEARTBEAT_MS) / 1000))
-    return headers.named or NamedDonors((), 0)
+    return headers.named or NamedDonors((), 0, 0 if headers.has_no_digests else None)
+
+
+async def find_snapshot_offset(log: SharedLog, *, log_id: str | None, beginning: Position, end: Position) -> int:
+    """Return the offset of the newest snapshot that the log names before `end`; 0 if there is none.
+
+    A leader may have died under load, long after its last digest. Raises the errors of `SharedLog.scan`.
+    """
+    with contextlib.suppress(EncryptionKeyMissing):
+        for offsets in SEARCHED_OFFSETS:
+            headers, start = _Headers(log_id), max(beginning, Position(end - offsets))
+            async with contextlib.aclosing(log.scan(start)) as batches:
+                async for batch in batches:
+                    headers.add(batch.split(end)[0])
+                    if batch.position >= end:
+                        break
+            if headers.named is not None:
+                return headers.named.snapshot_offset or 0
+            if headers.has_no_digests or start == beginning:
+                break
+    return 0

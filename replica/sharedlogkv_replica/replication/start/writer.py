@@ -37,6 +37,7 @@ class SnapshotWriter:
     """The snapshot of a state at the moment of this constructor. The state may advance while the pieces are written.
 
     Ask `find_refusal` first. Always call `close`, because each batch works for the writer until then.
+    `history_bytes` limits the events in the snapshot.
 
     Attributes:
         position: the snapshot has all records below this position.
@@ -44,11 +45,13 @@ class SnapshotWriter:
         size_bytes: approximate size of all pieces.
     """
 
-    def __init__(self, state: AppliedState, window: IdempotencyWindow, *, sends_blocks: bool) -> None:
+    def __init__(
+        self, state: AppliedState, window: IdempotencyWindow, *, sends_blocks: bool, history_bytes: int | None = None
+    ) -> None:
         self._state = state
         self._key_source = KeySource(state.store, sends_blocks=sends_blocks)
         self._lease_source = LeaseSource(state.store.leases)
-        self._sources = deque(self._open_sources(window).items())  # the unfinished sections
+        self._sources = deque(self._open_sources(window, history_bytes).items())  # the unfinished sections
         self.position: Final = state.position
         self.keys: Final = len(state.store)
         self.size_bytes: Final = sum(source.size_bytes for _, source in self._sources)
@@ -56,13 +59,13 @@ class SnapshotWriter:
         self._cutter.add(Section.HEAD, encode_head(self._build_head()))
         state.open_snapshots.append(self)
 
-    def _open_sources(self, window: IdempotencyWindow) -> dict[Section, Source]:
+    def _open_sources(self, window: IdempotencyWindow, history_bytes: int | None) -> dict[Section, Source]:
         state = self._state
         return {
             Section.RESERVED_RECORDS: ReservedRecordSource(state.store.own_records, state.parts.superseded_records),
             Section.KEYS: self._key_source,
             Section.LEASES: self._lease_source,
-            Section.HISTORY: HistorySource(state.recorder.history),
+            Section.HISTORY: HistorySource(state.recorder.history, history_bytes),
             Section.REQUEST_IDS: RequestIdSource(window, now=clock.monotonic()),
         }
 

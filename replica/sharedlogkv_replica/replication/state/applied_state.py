@@ -43,6 +43,7 @@ from sharedlogkv_replica.core.control_records import (
     decode_control_record,
     term_of,
 )
+from sharedlogkv_replica.core.digests import SnapshotNote
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget, MemoryPlan
 from sharedlogkv_replica.core.health.readiness import Readiness, Reason
 from sharedlogkv_replica.core.keys import is_user_key
@@ -307,6 +308,7 @@ class AppliedState:
         self.store.own_records, parts.superseded_records = prefix.own_records, prefix.superseded_records
         parts.last_record, parts.last_record_ms = prefix.last_record, prefix.last_record_ms
         parts.lag.position, parts.urls, parts.checkpoint_epoch = prefix.position, AnnouncedUrls(), CheckpointEpoch()
+        parts.snapshot_note = SnapshotNote(*[each if each < prefix.position else 0 for each in parts.snapshot_note])
         parts.revisions.apply([], prefix.position)  # the revision falls if offsets number the changes
         self.recorder.record([], [], parts.revisions, before_restart=[])
         self.digest_check.forget_marks()
@@ -528,6 +530,8 @@ class AppliedState:
             self.parts.checkpoint_epoch.apply(offset, record)
             if not isinstance(record, BatchHeader):
                 self._apply_control_record(offset, record)
+            elif record.digest is not None and record.digest.describes(self.log_id, offset):
+                self.parts.snapshot_note = self.parts.snapshot_note.merge(record.digest.snapshot_note)
 
     def _apply_control_record(self, offset: Offset, record: ControlRecord) -> None:
         match record:

@@ -4,6 +4,7 @@ from typing import final
 
 from sharedlogkv_replica.core.announced_urls import AnnouncedUrls
 from sharedlogkv_replica.core.control_records import Restore
+from sharedlogkv_replica.core.digests import NO_SNAPSHOT
 from sharedlogkv_replica.core.health.lag import Freshness, LagMeter
 from sharedlogkv_replica.core.lease.checkpoint_epoch import CheckpointEpoch
 from sharedlogkv_replica.core.move_source import MoveSource
@@ -28,6 +29,7 @@ class MapParts:
         last_leader: the replica with the newest claim; empty if there is none.
         checkpoint_epoch: tells a new leader which checkpoints of leases it may use.
         superseded_records: the older control records that a snapshot needs.
+        snapshot_note: the state of the snapshots in the log.
         lag: how far the map is behind the log.
         freshness: the last time at which the map was complete.
     """
@@ -43,6 +45,7 @@ class MapParts:
         self.last_leader = ""
         self.checkpoint_epoch = CheckpointEpoch()
         self.superseded_records = SupersededRecords()
+        self.snapshot_note = NO_SNAPSHOT
         self.lag = LagMeter()
         self.freshness = Freshness()
 

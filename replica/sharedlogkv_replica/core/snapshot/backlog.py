@@ -1,0 +1,55 @@
+"""Decides whether a new snapshot in the log would save a cold start much."""
+
+import math
+from typing import Final, final
+
+from sharedlogkv_replica.core.storage.store import ChangeCounts
+
+BYTES_PER_SNAPSHOT_BYTE: Final = 10
+"""A snapshot must replace this many times its own size. With base64, snapshots then add at most 14 % to the log."""
+
+_RECORD_BYTES: Final = 30  # of a change, beside its key and its value
+_BYTES_PER_CHANGE: Final = 4000  # a replay needs as long for this many bytes as for a small change
+_CLEANING_SECONDS: Final = 3600.0  # Kafka compacts only closed segments, and only once enough of them are dirty
+
+
+@final
+class Backlog:
+    """Estimates the changes since the newest snapshot that compaction has not removed yet.
+
+    A change fades with the time for which the log keeps it. So a store that changes slowly never gets a snapshot.
+    """
+
+    def __init__(self) -> None:
+        self._puts = self._deletions = self._put_bytes = 0.0
+
+    def add(self, counts: ChangeCounts) -> None:
+        """Add new changes."""
+        self._puts += counts.puts
+        self._deletions += counts.deletions
+        self._put_bytes += counts.put_bytes
+
+    def fade(self, seconds: float, *, compaction_lag_seconds: float, tombstone_seconds: float) -> None:
+        """Let this time pass, in a log with these settings."""
+        kept_seconds = compaction_lag_seconds + _CLEANING_SECONDS
+        kept_share = math.exp(-seconds / kept_seconds)
+        self._puts *= kept_share
+        self._put_bytes *= kept_share
+        self._deletions *= math.exp(-seconds / (kept_seconds + tombstone_seconds))
+
+    def spend(self, snapshot_bytes: int) -> None:
+        """Give up the changes that pay for a snapshot of this size. So failed attempts add no more than others."""
+        kept_share = max(0.0, 1 - snapshot_bytes / max(1.0, self.snapshot_limit_bytes))
+        self._puts *= kept_share
+        self._put_bytes *= kept_share
+        self._deletions *= kept_share
+
+    @property
+    def changes(self) -> float:
+        """The number of small changes whose replay takes as long as that of the backlog."""
+        return self._puts + self._deletions + self._put_bytes / _BYTES_PER_CHANGE
+
+    @property
+    def snapshot_limit_bytes(self) -> float:
+        """The size of the largest snapshot that is worth writing."""
+        return (self._put_bytes + _RECORD_BYTES * (self._puts + self._deletions)) / BYTES_PER_SNAPSHOT_BYTE
