@@ -5,6 +5,7 @@
     python -m tests.bench run reads failover    measure some, and add them to the results of the same day and code
     python -m tests.bench run --check           and exit with 1 when a target is missed
     python -m tests.bench run --baseline REF    also measure a commit, or the checkout in a folder
+    python -m tests.bench run age --scale 0.01  try the measurements of old and large stores at a hundredth of the size
     python -m tests.bench publish               copy the results to docs/performance.json; then run `make generate`
     python -m tests.bench publish --table NAME  copy only the figures of one table, and keep the others
 
@@ -19,7 +20,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
 from tests.bench import (
@@ -53,6 +54,7 @@ from tests.bench import (
     zone_network,
     zones,
 )
+from tests.bench.age import deletion, expired, large, old, snapshot
 from tests.bench.baseline import prepare_baseline
 from tests.bench.conditions import describe_conditions
 from tests.bench.errors import BenchError
@@ -68,6 +70,14 @@ from tools.pipeline.long_run import compute_product_digest
 from tools.project import REPOSITORY
 from tools.replica_program import require_compiled
 
+AGE: dict[str, Callable[[Site], Iterable[Figure]]] = {
+    "age-old": old.measure,
+    "age-expired": expired.measure,
+    "age-large": large.measure,
+    "age-snapshot": snapshot.measure,
+    "age-deletion": deletion.measure,
+}
+"""The name `age` selects all of these."""
 PUBLISHED: dict[str, Callable[[Site], Iterable[Figure]]] = {
     "transactions": transactions.measure,
     "watches": watches.measure,
@@ -88,6 +98,7 @@ PUBLISHED: dict[str, Callable[[Site], Iterable[Figure]]] = {
 }
 """The measurements behind docs/performance.md."""
 MEASUREMENTS = PUBLISHED | {
+    **AGE,
     "backup-delay": backup.measure_delay,
     "backup-large": backup.measure_large,
     "churn": footprint.measure_churn,
@@ -140,8 +151,7 @@ def _run(options: argparse.Namespace) -> int:
         raise BenchError("SLKV_KAFKA is not set: run `make bench`, or set it to host:port of a Kafka for benchmarks")
     if (os.cpu_count() or 1) < 2:
         raise BenchError("two processors are needed: one for the server, one for the load generator")
-    if unknown := [name for name in options.measurements if name not in MEASUREMENTS]:
-        raise BenchError(f"there is no measurement {', '.join(unknown)}. Choose from: {' '.join(MEASUREMENTS)}")
+    names = select_measurements(options.measurements, scale=options.scale)
     if "cpu-per-request" in options.measurements and options.baseline is None:
         raise BenchError("cpu-per-request compares with another checkout: name it by --baseline")
     baseline = None if options.baseline is None else prepare_baseline(options.baseline)
@@ -152,6 +162,8 @@ def _run(options: argparse.Namespace) -> int:
 
     python = interpreter.PYTHON if options.python == Path(sys.executable) else options.python
     conditions = describe_conditions(python, etcd=run(require_program(str(etcd.PROGRAM)), "--version").split()[2])
+    if options.scale != 1:
+        conditions["scale"] = str(options.scale)
     results = Results.resume(options.output, conditions) if options.measurements else Results(conditions)
     signal.signal(signal.SIGALRM, _give_up)
     options.output.parent.mkdir(parents=True, exist_ok=True)
@@ -159,11 +171,17 @@ def _run(options: argparse.Namespace) -> int:
     with tempfile.TemporaryDirectory(prefix="slkv-bench-") as folder:
         program = _replica_program(options.python)
         site = Site(
-            bootstrap_servers, python=options.python, program=program, baseline=baseline, folder=Path(folder), say=say
+            bootstrap_servers,
+            python=options.python,
+            program=program,
+            baseline=baseline,
+            folder=Path(folder),
+            say=say,
+            scale=options.scale,
         )
         try:
             warm_up_brokers(site)
-            for name in options.measurements or _list_default_measurements():
+            for name in names:
                 say(f"== {name} (load of the machine: {os.getloadavg()[0]:.1f})")
                 signal.alarm(_PUBLISHED_SECONDS if name in PUBLISHED else 0)
                 measured = results.measure(name, functools.partial(MEASUREMENTS[name], site), options.output)
@@ -181,6 +199,22 @@ def _run(options: argparse.Namespace) -> int:
     return 1 if results.failed or (missed and options.check) else 0
 
 
+def select_measurements(names: Sequence[str], *, scale: float) -> list[str]:
+    """Return the measurements that the names of the command line select.
+
+    Raises:
+        BenchError: A name is unknown, or a measurement can't run at this scale.
+    """
+    selected = [part for name in names for part in (AGE if name == "age" else [name])] or _list_default_measurements()
+    if unknown := [name for name in selected if name not in MEASUREMENTS]:
+        raise BenchError(f"there is no measurement {', '.join(unknown)}. Choose from: age {' '.join(MEASUREMENTS)}")
+    if not 0 < scale <= 1:
+        raise BenchError(f"--scale is {scale:g}; it must be above 0, and at most 1")
+    if scale != 1 and not AGE.keys() >= set(selected):
+        raise BenchError(f"--scale works only for these measurements: age {' '.join(AGE)}")
+    return list(dict.fromkeys(selected))
+
+
 def _give_up(*_: object) -> None:
     raise BenchError(f"the measurement did not end within {_PUBLISHED_SECONDS} s")
 
@@ -196,6 +230,8 @@ def _publish(options: argparse.Namespace) -> int:
     if not options.results.exists():
         raise BenchError(f"there is no {options.results}: run `make bench`")
     results = Results.read(options.results)
+    if scale := results.conditions.get("scale"):
+        raise BenchError(f"{options.results} has a run with --scale {scale}: repeat it at the full size")
     _report_failures(results)
     if options.table:
         performance.RESULTS.write_text(results.replace_table(performance.RESULTS.read_text(), options.table))
@@ -228,12 +264,14 @@ def _parser() -> argparse.ArgumentParser:
     actions = parser.add_subparsers(required=True, metavar="COMMAND")
     actions.add_parser("prepare", help="install and build what is needed").set_defaults(act=_prepare)
     measure = actions.add_parser("run", help="measure")
-    names = ", ".join(MEASUREMENTS)
+    names = ", ".join(["age", *MEASUREMENTS])
     measure.add_argument("measurements", nargs="*", metavar="MEASUREMENT", help=f"of {names}")
     text = "the Python of the virtual environment whose replica is measured (default: this one)"
     measure.add_argument("--python", type=Path, default=Path(sys.executable), help=text)
     text = "a commit, or the folder of another checkout, to measure as a further side"
     measure.add_argument("--baseline", metavar="REF", help=text)
+    text = "the share of their size at which the measurements of age run, for a trial (default: 1)"
+    measure.add_argument("--scale", type=float, default=1.0, help=text)
     measure.add_argument("--output", type=Path, default=RESULTS, help=f"for the results (default: {RESULTS})")
     measure.add_argument("--check", action="store_true", help="exit with 1 when a target is missed")
     measure.set_defaults(act=_run)

@@ -5,7 +5,7 @@ A missed target does not fail a benchmark. Only `--check` fails, if `unmet` retu
 
 import statistics
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Final, Literal, TypeAlias
 
 from tests.bench.rounds import BASELINE, ETCD, OURS, Runs
@@ -54,7 +54,7 @@ class Figure:
         our_note: Text beside our figure in the table.
         peers_note: Text beside the peer's figure.
         our_runs: Our value in each run. The manual's tables are made of these.
-        peer_runs: The value of etcd, or of the plain store, in each run, in the same order.
+        peer_runs: The value of etcd, or of the peer that the manual shows, in each run, in the same order.
         baseline_runs: The same for the baseline.
         details: Further data for machines: percentiles, processor time, each pair.
     """
@@ -76,12 +76,11 @@ class Figure:
 
     @property
     def is_met(self) -> bool | None:
-        """True if the target is met; None if there is no target."""
+        """True if the target is met; None if there is no target. A ratio that was not measured misses its target."""
         if self.target is None:
             return None
         measured = self.ratio if self.target.of == "ratio" else self.ours
-        assert measured is not None, f"{self.name} has a target for a ratio, and no peer"
-        return self.target.is_met(measured)
+        return measured is not None and self.target.is_met(measured)
 
 
 def summarize_runs(runs: Sequence[float], *, name: str, title: str, unit: str, **fields: Any) -> Figure:
@@ -96,6 +95,11 @@ def compare_sides(runs: Runs[float], *, peer: str = ETCD, **fields: Any) -> Figu
         ratio = paired_ratio(ours, peers) if min(*ours, *peers) > 0 else None
         fields |= {"peer": peer, "peers": statistics.median(peers), "ratio": ratio}
     return summarize_runs(ours, peer_runs=runs.get(ETCD, ()), baseline_runs=runs.get(BASELINE, ()), **fields)
+
+
+def compare_with_peer(runs: Runs[float], *, peer: str, **fields: Any) -> Figure:
+    """Return the figure of our runs against those of any side. The manual's table then shows this side as the peer."""
+    return replace(compare_sides({OURS: runs[OURS], peer: runs[peer]}, peer=peer, **fields), peer_runs=runs[peer])
 
 
 def paired_ratio(ours: Sequence[float], peers: Sequence[float]) -> float:
@@ -118,7 +122,7 @@ def format_table(figures: Iterable[Figure]) -> str:
             ""
             if figure.peers is None
             else _cell(f"{figure.peer}: {_number(figure.peers)} {figure.unit}", figure.peers_note),
-            "" if figure.ratio is None else f"{figure.ratio:.2f}",
+            "" if figure.ratio is None else f"{figure.ratio:.{3 if figure.ratio < 0.2 else 2}f}",
             "" if figure.target is None else str(figure.target),
             {None: "", True: "met", False: "**missed**"}[figure.is_met],
             *_format_baseline(figure),

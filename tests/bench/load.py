@@ -4,11 +4,12 @@ import json
 import statistics
 import subprocess
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from types import TracebackType
-from typing import Any, Literal, Self, TypeAlias
+from typing import Any, Literal, NamedTuple, Self, TypeAlias
 
 from tests.bench.errors import BenchError
 from tests.bench.figures import Figure, compare_sides, latency_note
@@ -60,6 +61,13 @@ class Delivery:
     sent_p50_ms: float
     sent_p99_ms: float
     cpu_percent: float
+
+
+class Span(NamedTuple):
+    """A stretch of time, in seconds of the wall clock."""
+
+    begin: float
+    end: float
 
 
 def build() -> None:
@@ -149,9 +157,41 @@ def measure_delivery(
     )
 
 
-def fill(url: str, *, keys: int) -> None:
-    """Put keys in ascending order through etcd's API, a hundred in each transaction."""
-    _run(["-target", url, "-operation", "fill", "-keys", str(keys)], timeout_seconds=_FILL_SECONDS)
+def fill(url: str, *, keys: int, writes: int = 0, value_bytes: int = VALUE_BYTES, is_binary: bool = False) -> None:
+    """Put keys in ascending order through etcd's API, a hundred in each transaction. Begin again until `writes`."""
+    size = [f"-keys={keys}", f"-writes={writes}", f"-value-bytes={value_bytes}", f"-binary={is_binary}"]
+    _run(["-target", url, "-operation", "fill", *size], timeout_seconds=_FILL_SECONDS)
+
+
+def fill_expiring(url: str, *, keys: int, value_bytes: int, ttl_seconds: int) -> None:
+    """Put keys that expire. Over HTTP each has its own lease, and over etcd's API a hundred keys share one."""
+    size = [f"-keys={keys}", f"-value-bytes={value_bytes}", f"-ttl={ttl_seconds}"]
+    _run(["-target", url, "-operation", "fill-expiring", *size], timeout_seconds=_FILL_SECONDS)
+
+
+@contextmanager
+def write_steadily(url: str, *, keys: int, value_bytes: int, overwrites: int, puts: int) -> Iterator[list[Span]]:
+    """Overwrite so many keys a second in transactions during the block, and send so many single puts at random times.
+
+    The result gets the span of each single put when the block ends.
+
+    Raises:
+        BenchError: A write failed. The load generator has printed the reason.
+    """
+    size = [f"-keys={keys}", f"-value-bytes={value_bytes}", f"-rate={overwrites}", f"-random-rate={puts}"]
+    command, spans = [_program(), "-target", url, "-operation", "steady", *size], list[Span]()
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
+        assert process.stdout is not None
+        try:
+            if process.stdout.readline() != "begun\n":
+                raise BenchError(f"the writes to {url} did not begin: status {process.wait()}")
+            yield spans
+            output, _ = process.communicate(timeout=_FINISH_SECONDS)
+        finally:
+            process.kill()
+    if process.returncode:
+        raise BenchError(f"a write to {url} failed: status {process.returncode}")
+    spans += [Span(put["sent"] / 1e9, put["answered"] / 1e9) for put in json.loads(output)]
 
 
 class Observer:
@@ -204,7 +244,7 @@ def _program() -> str:
 
 
 def _command(arguments: list[str], warm_up_seconds: float) -> list[str]:
-    return [_program(), *arguments, "-value-bytes", str(VALUE_BYTES), "-warm-up", str(warm_up_seconds)]
+    return [_program(), "-value-bytes", str(VALUE_BYTES), "-warm-up", str(warm_up_seconds), *arguments]  # the last wins
 
 
 def _run(

@@ -1,6 +1,7 @@
 """Starts, watches and stops the measured programs, optionally pinned to one processor."""
 
 import contextlib
+import ctypes
 import os
 import random
 import shutil
@@ -178,6 +179,13 @@ class Program(ServerProcess):
     def cpu_seconds(self) -> float:
         """The processor time that it has used so far."""
         return self.usage().cpu_seconds
+
+    def read_cpu_clock(self) -> float:
+        """Return the processor time of the process without its children. `cpu_seconds` counts only steps of 10 ms."""
+        clock = ctypes.c_int()
+        if error := ctypes.CDLL(None).clock_getcpuclockid(self.process.pid, ctypes.byref(clock)):
+            raise BenchError(f"the processor time of {self.name} can't be read: {os.strerror(error)}")
+        return time.clock_gettime(clock.value)
 
 
 def _family(pid: int) -> list[int]:

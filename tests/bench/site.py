@@ -52,6 +52,7 @@ class Site:
         builds: Both commands, by the name of their side.
         folder: For logs and data of the programs; on the disk that the machine's temporary files are on.
         say: Prints a progress message.
+        scale: The share of their full size at which the measurements of age run.
     """
 
     def __init__(
@@ -63,6 +64,7 @@ class Site:
         baseline: Sequence[str] | None,
         folder: Path,
         say: Callable[[str], None],
+        scale: float = 1.0,
     ) -> None:
         self.bootstrap_servers = bootstrap_servers
         self.python = python
@@ -71,6 +73,7 @@ class Site:
         self.builds = {OURS: program} | ({BASELINE: baseline} if baseline else {})
         self.folder = folder
         self.say = say
+        self.scale = scale
         self._cluster = KafkaCluster(bootstrap_servers)
         self._admin = AdminClient({"bootstrap.servers": bootstrap_servers, "log_level": 0})
         self._topics: list[str] = []
@@ -80,6 +83,10 @@ class Site:
         """The address of each broker, in the order of their ids."""
         found = self._admin.list_topics(timeout=ANSWER_SECONDS).brokers
         return {number: (found[number].host, found[number].port) for number in sorted(found)}
+
+    def scaled(self, size: int) -> int:
+        """Return a size at the scale of this run."""
+        return max(1, round(size * self.scale))
 
     def log_url(self, topic: str) -> str:
         """Return the topic's URL for the replica's option `--log`."""

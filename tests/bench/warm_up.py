@@ -23,10 +23,11 @@ _RUN_SECONDS: Final = 3.0
 
 def warm_up_brokers(site: Site) -> None:
     """Send `BATCHES` to the broker that leads all topics. Two stores share them, to use both processors."""
-    site.say(f"warming up the brokers with {BATCHES:,} batches")
+    batches = site.scaled(BATCHES)
+    site.say(f"warming up the brokers with {batches:,} batches")
     _create_offsets_topic(site)
     programs = {"warm-up-1": site.program, "warm-up-2": site.baseline or site.program}
-    run_together({name: name for name in programs}, lambda name: _write(site, name, programs[name], BATCHES // 2))
+    run_together({name: name for name in programs}, lambda name: _write(site, name, programs[name], batches // 2))
 
 
 def _create_offsets_topic(site: Site) -> None:

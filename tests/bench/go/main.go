@@ -35,7 +35,10 @@ type settings struct {
 	seconds     float64
 	warmUp      float64
 	keys        int
+	writes      int
 	valueBytes  int
+	binary      bool
+	ttl         int
 	prefix      string
 	token       string
 	pause       time.Duration
@@ -65,15 +68,18 @@ func main() {
 	var s settings
 	flag.StringVar(&s.target, "target", "", "etcd://host:port or http://host:port; several, with commas between, share the connections")
 	flag.StringVar(&s.other, "other", "", "watch: the server that is watched")
-	flag.StringVar(&s.operation, "operation", "put", "put, get, get-linearizable, transaction, fill, watch or observe")
+	flag.StringVar(&s.operation, "operation", "put", "put, get, get-linearizable, transaction, fill, fill-expiring, steady, watch or observe")
 	flag.IntVar(&s.connections, "connections", 1, "connections; watch: watchers")
-	flag.IntVar(&s.rate, "rate", 50, "watch: writes a second")
+	flag.IntVar(&s.rate, "rate", 50, "watch: writes a second; steady: overwritten keys a second")
 	flag.IntVar(&s.randomRate, "random-rate", 0, "requests a second at random times, over etcd's API; 0: each follows an answer")
 	flag.IntVar(&s.depth, "depth", 1, "requests under way on each connection; over HTTP, more than one are pipelined")
 	flag.Float64Var(&s.seconds, "seconds", 5, "how long is measured")
 	flag.Float64Var(&s.warmUp, "warm-up", 1, "seconds before that, not counted")
 	flag.IntVar(&s.keys, "keys", 1_000_000, "keys, of 20 bytes, from which each request takes one at random")
 	flag.IntVar(&s.valueBytes, "value-bytes", 100, "size of a value")
+	flag.IntVar(&s.writes, "writes", 0, "fill: writes in all, if they are more than the keys")
+	flag.BoolVar(&s.binary, "binary", false, "fill: the values are no text")
+	flag.IntVar(&s.ttl, "ttl", 5, "fill-expiring: seconds until a key expires")
 	flag.StringVar(&s.prefix, "keys-prefix", "", "observe: prefix of the written keys")
 	flag.StringVar(&s.token, "token", "", "put, get: the bearer token of a test user, over HTTP without pipelining")
 	flag.DurationVar(&s.pause, "pause", 10*time.Millisecond, "observe: from an answer to the next request")
@@ -84,6 +90,10 @@ func main() {
 	switch s.operation {
 	case "fill":
 		err = fill(s)
+	case "fill-expiring":
+		err = fillExpiring(s)
+	case "steady":
+		result, err = writeSteadily(s, os.Stdin, os.Stdout)
 	case "watch":
 		result, err = measureDelivery(s, os.Stdout)
 	case "observe":
