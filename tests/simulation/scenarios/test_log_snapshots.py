@@ -286,3 +286,16 @@ async def test_a_key_that_is_displaced_after_the_snapshot_is_repeated_by_the_col
     await start_cold(store)
     await compact(store)
     assert await get(await start_cold(store, **{"start-from": "log"})) == "ada"
+
+
+@story
+async def test_a_snapshot_serves_although_compaction_has_thinned_out_the_tail(store):
+    (leader,), _ = await start_old_store(store, 1)
+    for value in "abc":
+        await asyncio.sleep(0.3)  # so that the batch has a digest
+        assert await put(leader, "lock", value, idempotency_key=value) == 204
+    end = store.broker.end
+    await asyncio.sleep(store.broker.compaction_lag_seconds + 1)
+    store.broker.compact_below(end)
+    cold = await start_cold(store)
+    assert (bool(cold.logged(LOADED)), await get(cold), await cold.warnings()) == (True, "c", [])

@@ -58,7 +58,7 @@ class LogDonor:
         try:
             piece = await anext(self._pieces, b"")
         except (BadSnapshot, LogTruncated, EncryptionKeyMissing) as error:  # a replay tells the name of a missing key
-            raise StartFailed(Failure.DAMAGED, str(error)) from error
+            raise StartFailed(Failure.LOG, str(error)) from error
         return memoryview(piece) if piece else None
 
     def close(self) -> None:

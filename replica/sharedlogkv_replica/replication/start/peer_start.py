@@ -216,7 +216,8 @@ class PeerStart:
 
     def fail(self, error: StartFailed) -> None:
         """End the present attempt. The next call of `find_snapshot` makes another one, if any is left."""
-        reason = str(error) if self._link is None else f"the donor {self._link.name} has failed: {error}"
+        kind = "" if self._are_peers_asked else "the donor "
+        reason = str(error) if self._link is None else f"{kind}{self._link.name} has failed: {error}"
         self.close()
         self.progress.fallbacks[error.failure] += 1
         has_next = bool(self._untried) and self._attempts_left > 0

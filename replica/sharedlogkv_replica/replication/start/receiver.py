@@ -137,13 +137,21 @@ class Receiver:
             raise StartFailed(Failure.SLOW, "its snapshot arrives more slowly than a replay would take")
 
     def is_verified(self) -> bool:
-        """Return whether a digest in the log has matched the state. Raises `StartFailed` if one has not."""
-        check = self.state.digest_check
+        """Return whether a digest in the log has matched the state. Raises `StartFailed` if one has not.
+
+        Among compacted records, the state may lack a record whose successor is still to come. There, a later digest
+        decides.
+        """
+        check, compacted_below = self.state.digest_check, 0
         if self.is_from_log:
             require_same_history(self.state.store.own_records, self.offer.position)
-        if check.mismatched_at is not None or self.window.check is RequestCheck.DIFFERS:
+            compacted_below = self.state.completeness.gapless_from
+        if compacted_below > self.offer.position:  # and so are the headers with the requests, as for a replay
+            self.window.check = RequestCheck.PASSED
+        mismatched_at = -1 if check.mismatched_at is None else check.mismatched_at
+        if mismatched_at >= compacted_below or self.window.check is RequestCheck.DIFFERS:
             raise StartFailed(Failure.DIFFERS, "its snapshot differs from the digest in the log")
-        if check.matched_at is None or self.window.check is RequestCheck.PENDING:
+        if check.matched_at is None or check.matched_at < mismatched_at or self.window.check is RequestCheck.PENDING:
             return False
         if self._digest_timeout is not None and not self._digest_timeout.expired():
             self._digest_timeout.reschedule(None)  # the rest of the tail may take as long as a replay
