@@ -18,7 +18,10 @@ A *checkpoint* records the remaining time of a lease in the log. An *old* leader
 checkpoints. Each checkpoint has the *checkpoint epoch* of its leader, and each batch header of a leader that is not old
 names this epoch. Compaction keeps the newest header, but may remove the claims after it.
 
-Ten rules keep the promises:
+A leader of the release "clock" also has a *lease clock*. Its grants and checkpoints note the time of this clock, and
+one record of a later time shortens them all. A leader of the release "new" knows checkpoints, but not this clock.
+
+Thirteen rules keep the promises:
 
 1. "second-check": a timer only queues an expiry. The planner checks the deadline again.
 2. "late-lookup": the planner looks up the keys of a lease when it plans the expiry, because keys move between leases.
@@ -31,6 +34,9 @@ Ten rules keep the promises:
 8. "removal": a keepalive removes the checkpoint of its lease, so its answer waits for a batch.
 9. "old-claim": a new leader begins a new epoch if an old leader has claimed since the newest header.
 10. "gap": it also begins a new epoch if compaction may have hidden such a claim.
+11. "shortened": rule 8 spares only a checkpoint that still has the whole TTL. Its lease is then *renewed*.
+12. "renewed": the clock is recorded only while no lease is renewed. The leader removes their checkpoints first.
+13. "grant-checkpoint": a grant with a time of the clock is a checkpoint, so that every leader follows rule 8.
 
 The constant `Without` switches off the rule with this name. TLC must then find a broken promise.
 
@@ -40,6 +46,7 @@ The code of each action, below replica/sharedlogkv_replica/:
 |------------------------|------|
 | Claim, BecomeLeader, StepDown | core/leadership/election.py, core/lease/lease_timers.py, core/lease/checkpoint_epoch.py |
 | PlanGrant, PlanKeepalive, PlanPut, PlanRevocation, PlanExpiry, PlanCheckpoint | core/writes/batch_planner.py |
+| PlanClock, PlanRemoval | core/lease/lease_timers.py, core/writes/batch_planner.py |
 | QueueExpiry            | replication/leadership/lease_expiry.py |
 | ConfirmAtOnce, SendBatch, Acknowledge, FailBatch | replication/commit/write_queue.py `_plan`, replication/commit/committer.py `_send` |
 | ReachLog               | Kafka appends a batch |
@@ -62,7 +69,7 @@ CONSTANTS
     TTL,          \* of every lease, in ticks
     LeaderLease,  \* length of a leader lease, in ticks
     MaxClaims,    \* number of claims in a run
-    Releases,     \* of the leaders: a subset of {"old", "new"}
+    Releases,     \* of the leaders: a subset of {"old", "new", "clock"}
     Without       \* name of the rule that is switched off, or "nothing"
 
 VARIABLES
@@ -81,10 +88,13 @@ Has(rule) == Without # rule
 NoTimes == [l \in Leases |-> 0]
 CountDown(times) == [l \in Leases |-> Max(0, times[l] - 1)]
 
-NoCheckpoint == [left |-> 0, epoch |-> 0]
+NoTime == -1
+ClockLimit == TTL  \* the lease clock is no countdown, so it stops here
+NoCheckpoint == [left |-> 0, epoch |-> 0, clock |-> NoTime]
 NoHeader == [epoch |-> 0, next |-> "nothing"]  \* or "old claim", or "gap"
 
 EmptyStore == [
+    clock   |-> [time |-> 0, epoch |-> 0],    \* the record of the lease clock
     checkpoints |-> [l \in Leases |-> NoCheckpoint],
     leases  |-> [l \in Leases |-> "unused"],  \* then "live", and at last "expired" or "revoked"
     keys    |-> {},                           \* the keys that exist
@@ -99,6 +109,10 @@ Follower == [
     state       |-> "FOLLOWING",  \* then "CLAIMED" and "LEADING"; a deposed leader is "LEADING" until it notices
     epoch       |-> 0,            \* producer epoch of its claim
     isOld       |-> FALSE,
+    hasClock    |-> FALSE,
+    clock       |-> 0,            \* the time of its lease clock
+    recordedClock |-> 0,          \* the last time that it has found or planned, even if the batch has failed
+    renewed     |-> {},
     checkpointEpoch |-> 0,
     leaderLease |-> 0,
     map         |-> EmptyStore,   \* the state after its last acknowledged batch
@@ -128,7 +142,8 @@ Claim(r) ==
     /\ epoch < MaxClaims
     /\ epoch' = epoch + 1
     /\ \E release \in Releases :
-           /\ Become(r, [Follower EXCEPT !.state = "CLAIMED", !.epoch = epoch', !.isOld = (release = "old")])
+           /\ Become(r, [Follower EXCEPT !.state = "CLAIMED", !.epoch = epoch', !.isOld = (release = "old"),
+                                         !.hasClock = (release = "clock")])
            /\ header' = IF release = "old" /\ header # NoHeader THEN [header EXCEPT !.next = "old claim"] ELSE header
     /\ UNCHANGED <<store, promised>>
 
@@ -145,14 +160,19 @@ ContinuesEpoch ==
     /\ Has("old-claim") => header.next # "old claim"  \* rule 9
     /\ Has("gap") => header.next # "gap"              \* rule 10
 
-FirstDeadline(l, checkpointEpoch) ==
+Left(checkpoint, time) ==
+    IF checkpoint.clock = NoTime THEN checkpoint.left ELSE Max(0, checkpoint.left - Max(0, time - checkpoint.clock))
+RecordedClock(checkpointEpoch) == IF store.clock.epoch = checkpointEpoch THEN store.clock.time ELSE 0
+
+FirstDeadline(l, checkpointEpoch, time) ==
     LET checkpoint == store.checkpoints[l] IN
-    IF checkpoint # NoCheckpoint /\ checkpoint.epoch = checkpointEpoch THEN checkpoint.left
+    IF checkpoint # NoCheckpoint /\ checkpoint.epoch = checkpointEpoch THEN Left(checkpoint, time)
     ELSE IF IsLive(store, l) /\ Has("full-ttl") THEN TTL ELSE 0  \* rule 5
 
 BecomeLeader(r) ==
     LET me == replicas[r]
         checkpointEpoch == IF me.isOld THEN 0 ELSE IF ContinuesEpoch THEN header.epoch ELSE me.epoch
+        time == IF me.hasClock THEN RecordedClock(checkpointEpoch) ELSE 0
     IN
     /\ me.state = "CLAIMED" /\ me.epoch = epoch
     /\ Has("wait") => \A other \in Replicas : ~MayUseLeaderLease(replicas[other])  \* rule 6
@@ -161,7 +181,9 @@ BecomeLeader(r) ==
            !.map = store,
            !.planned = store,
            !.checkpointEpoch = checkpointEpoch,
-           !.deadlines = [l \in Leases |-> FirstDeadline(l, checkpointEpoch)]])
+           !.clock = time,
+           !.recordedClock = time,
+           !.deadlines = [l \in Leases |-> FirstDeadline(l, checkpointEpoch, time)]])
 
 (* The replica crashes, resigns, notices a newer claim, or loses the answer to a batch that may be in the log. *)
 StepDown(r) == replicas[r].state # "FOLLOWING" /\ ChangeOnly(r, Follower)
@@ -170,20 +192,31 @@ StepDown(r) == replicas[r].state # "FOLLOWING" /\ ChangeOnly(r, Follower)
 (* The planner. Time may pass between its steps, because the process may be suspended. *)
 
 MayPlan(me) == me.state = "LEADING" /\ me.batch = "none"
-Renew(me, l) == [me EXCEPT
-    !.deadlines[l] = TTL,
-    !.answers[l] = TTL,
-    !.planned.checkpoints[l] = IF me.isOld \/ ~Has("removal") THEN @ ELSE NoCheckpoint]  \* rule 8
+Renew(me, l) == [me EXCEPT !.deadlines[l] = TTL, !.answers[l] = TTL]
+Checkpoint(me, left) == [left |-> left, epoch |-> me.checkpointEpoch, clock |-> IF me.hasClock THEN me.clock ELSE NoTime]
 
 PlanGrant(r, l) ==
     LET me == replicas[r] IN
     /\ MayPlan(me) /\ me.planned.leases[l] = "unused"
-    /\ ChangeOnly(r, [Renew(me, l) EXCEPT !.planned.leases[l] = "live"])
+    /\ ChangeOnly(r, [Renew(me, l) EXCEPT
+           !.planned.leases[l] = "live",
+           !.planned.checkpoints[l] = IF me.hasClock THEN Checkpoint(me, TTL) ELSE @])
+
+MaySpare(me, l) ==
+    LET checkpoint == me.planned.checkpoints[l] IN
+    /\ me.hasClock /\ checkpoint = me.map.checkpoints[l]
+    /\ checkpoint.epoch = me.checkpointEpoch /\ checkpoint.clock # NoTime /\ checkpoint.left = TTL
+    /\ Has("shortened") => Left(checkpoint, me.recordedClock) = TTL  \* rule 11
+
+SeesCheckpoint(me, l) ==
+    /\ ~me.isOld /\ Has("removal")                                                    \* rule 8
+    /\ Has("grant-checkpoint") \/ me.hasClock \/ me.planned.checkpoints[l].left < TTL  \* rule 13
 
 PlanKeepalive(r, l) ==
     LET me == replicas[r] IN
     /\ MayPlan(me) /\ IsLive(IF Has("overlay") THEN me.planned ELSE me.map, l)  \* rule 3
-    /\ ChangeOnly(r, Renew(me, l))
+    /\ \/ ChangeOnly(r, [Renew(me, l) EXCEPT !.planned.checkpoints[l] = IF SeesCheckpoint(me, l) THEN NoCheckpoint ELSE @])
+       \/ MaySpare(me, l) /\ ChangeOnly(r, [Renew(me, l) EXCEPT !.renewed = @ \cup {l}])
 
 (* The put creates the key, or moves it from another lease. *)
 PlanPut(r, l) ==
@@ -200,7 +233,19 @@ PlanRevocation(r, l) ==
 PlanCheckpoint(r, l) ==
     LET me == replicas[r] IN
     /\ MayPlan(me) /\ ~me.isOld /\ IsLive(me.planned, l) /\ me.deadlines[l] \in 1..(TTL - 1)
-    /\ ChangeOnly(r, [me EXCEPT !.planned.checkpoints[l] = [left |-> me.deadlines[l], epoch |-> me.checkpointEpoch]])
+    /\ ChangeOnly(r, [me EXCEPT !.planned.checkpoints[l] = Checkpoint(me, me.deadlines[l])])
+
+PlanRemoval(r, l) ==
+    LET me == replicas[r] IN
+    MayPlan(me) /\ l \in me.renewed /\ ChangeOnly(r, [me EXCEPT !.planned.checkpoints[l] = NoCheckpoint])
+
+PlanClock(r) ==
+    LET me == replicas[r] IN
+    /\ MayPlan(me) /\ me.clock > me.recordedClock
+    /\ Has("renewed") => me.renewed = {}  \* rule 12
+    /\ ChangeOnly(r, [me EXCEPT
+           !.recordedClock = me.clock,
+           !.planned.clock = [time |-> me.clock, epoch |-> me.checkpointEpoch]])
 
 (* The timer also runs while a batch is in flight. *)
 QueueExpiry(r, l) ==
@@ -254,7 +299,10 @@ ReachLog(r) ==
 (* The acknowledgement may arrive long after another replica has become the leader. *)
 Acknowledge(r) ==
     LET me == replicas[r] IN
-    me.batch = "in log" /\ Confirm(r, [me EXCEPT !.map = me.planned, !.leaderLease = me.batchLease])
+    me.batch = "in log" /\ Confirm(r, [me EXCEPT
+        !.map = me.planned,
+        !.leaderLease = me.batchLease,
+        !.renewed = {l \in @ : me.planned.checkpoints[l].left = TTL}])
 
 (* Nothing was written, and the replica still leads. The deadlines that the round has moved stay as they are. *)
 FailBatch(r) == replicas[r].batch = "sent" /\ ChangeOnly(r, EndRound(replicas[r]))
@@ -264,6 +312,7 @@ Tick ==
     /\ replicas' = [r \in Replicas |-> [replicas[r] EXCEPT
            !.leaderLease = Max(0, @ - 1),
            !.batchLease = Max(0, @ - 1),
+           !.clock = IF replicas[r].hasClock /\ replicas[r].state = "LEADING" /\ @ < ClockLimit THEN @ + 1 ELSE @,
            !.deadlines = CountDown(@),
            !.answers = CountDown(@)]]
     /\ promised' = CountDown(promised)
@@ -272,10 +321,10 @@ Tick ==
 Next ==
     \/ Tick \/ Compact
     \/ \E r \in Replicas :
-           \/ Claim(r) \/ BecomeLeader(r) \/ StepDown(r)
+           \/ Claim(r) \/ BecomeLeader(r) \/ StepDown(r) \/ PlanClock(r)
            \/ \E l \in Leases :
                   \/ PlanGrant(r, l) \/ PlanKeepalive(r, l) \/ PlanPut(r, l) \/ PlanRevocation(r, l)
-                  \/ QueueExpiry(r, l) \/ PlanCheckpoint(r, l)
+                  \/ QueueExpiry(r, l) \/ PlanCheckpoint(r, l) \/ PlanRemoval(r, l)
            \/ \E expiry \in replicas[r].expiries : PlanExpiry(r, expiry)
            \/ ConfirmAtOnce(r) \/ SendBatch(r) \/ ReachLog(r) \/ Acknowledge(r) \/ FailBatch(r)
 
@@ -291,11 +340,13 @@ NoLeaseExpiresEarly == \A l \in Leases : promised[l] > 0 => store.leases[l] \in 
 
 KeysGoWithTheirLease == \A k \in Keys : k \in store.keys <=> \E l \in store.leaseOf[k] : IsLive(store, l)
 
-(* Without old leaders, no change of the leader gives a lease more time than its checkpoint has left. *)
+(* Without old leaders, no change of the leader gives a lease more time than its checkpoint has left. A leader with a
+   lease clock also takes off the recorded time. *)
 LeasesOutlastNoCheckpoint == [][
     \A r \in Replicas, l \in Leases :
         (/\ replicas[r].state = "CLAIMED" /\ replicas'[r].state = "LEADING"
-         /\ Releases = {"new"} /\ store.checkpoints[l] # NoCheckpoint)
-        => replicas'[r].deadlines[l] <= store.checkpoints[l].left
+         /\ "old" \notin Releases /\ store.checkpoints[l] # NoCheckpoint)
+        => LET time == IF replicas[r].hasClock THEN RecordedClock(store.checkpoints[l].epoch) ELSE 0 IN
+           replicas'[r].deadlines[l] <= Left(store.checkpoints[l], time)
 ]_variables
 =============================================================================

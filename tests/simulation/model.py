@@ -88,6 +88,7 @@ class Model:
         head: the present state.
         base: the oldest ancestor of `head`.
         leases: the last record of each lease that exists, decoded.
+        lease_clock: the last record of the lease clock, decoded; empty if there is none.
         header: the last batch header; None if there is none.
         is_suspended: True while the log's new records do not continue `head`. `begin_again` ends this.
         is_exact: False while a leader may rightly plan writes with a map that lacks data.
@@ -98,6 +99,7 @@ class Model:
         self.head = self.base = State(0, -1, {}, 0)
         self.states = [self.head]
         self.leases: dict[str, dict[str, int]] = {}
+        self.lease_clock: dict[str, int] = {}
         self.header: BatchHeader | None = None
         self.is_suspended = False
         self.is_exact = True
@@ -150,7 +152,7 @@ class Model:
             self._report(breach)
 
     def _read_leases(self) -> None:
-        self.leases = {}
+        self.leases, self.lease_clock = {}, {}
         self._apply_leases(self._broker.records)
 
     def _apply_leases(self, records: Iterable[LogRecord]) -> None:
@@ -159,6 +161,8 @@ class Model:
                 lease = key.removeprefix(LEASE_KEY_PREFIX).decode()
                 self.leases.pop(lease, None)
                 self.leases |= {} if value is None else {lease: json.loads(value)}
+            elif key == b"\0Slkv/lease-clock":
+                self.lease_clock = json.loads(value or "{}")
 
     def _add_batch(self, records: Sequence[LogRecord]) -> None:
         first, first_key, _, _ = records[0]

@@ -32,6 +32,8 @@ newer one tells how the changes are numbered.
 | `\0Slkv/url/` and a URL | `UrlAnnouncement` | A replica serves etcd's API at this URL (`core/announced_urls.py`). |
 | `\0Slkv/url/` and a URL | `UrlExpiry` (a deletion) | No replica announces this URL anymore. |
 
+`core/lease/lease_records.py` has the records of leases, and `\0Slkv/lease-clock`.
+
 **Batches.** A batch is one atomic append, so its records follow the batch header without a gap. A batch header without
 records is a heartbeat. Every batch shows that the leader is alive. The header is a record of its own, so user records
 need no additional fields.

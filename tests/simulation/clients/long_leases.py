@@ -123,8 +123,13 @@ class LongLeases:
             self._check_promise(name, lease, 0, "has ended")
             self._leases.pop(name, None)
         elif record.get("checkpointEpoch") == header.checkpoint_epoch:
-            lease.checkpoint = header.checkpoint_epoch, record["remaining"]
-            self._check_promise(name, lease, record["remaining"], f"has a checkpoint of {record['remaining']} s")
+            clock, remaining_seconds = self._model.lease_clock, record["remaining"]
+            if "clock" in record and clock.get("checkpointEpoch") == header.checkpoint_epoch:
+                remaining_seconds = max(0, remaining_seconds - max(0, clock["seconds"] - record["clock"]))
+            if remaining_seconds == lease.ttl_seconds:
+                return
+            lease.checkpoint = header.checkpoint_epoch, remaining_seconds
+            self._check_promise(name, lease, remaining_seconds, f"has a checkpoint of {remaining_seconds} s")
             if lease.is_abandoned and before and before[0] == header.checkpoint_epoch and before < lease.checkpoint:
                 self._scene.breach(f"the checkpoint of the lease {name} rises without a keepalive")
 

@@ -79,7 +79,9 @@ DECISIONS = {
         "granted keys deletion_bytes orphans checkpoint_count sum grant_sum is_paused _index _index_by_user",
         {PROCESS: "_quota_users timers garbage"},
     ),
-    Lease: Decision("ttl_seconds user ends_when_empty remaining_seconds checkpoint_epoch quota source", {}),
+    Lease: Decision(
+        "ttl_seconds user ends_when_empty remaining_seconds checkpoint_epoch clock_seconds quota source", {}
+    ),
     OwnRecords: Decision("newest sum", {}),
     RunningSum: Decision("total", {PROCESS: "cursor recounted"}),
     Quotas: Decision(

@@ -112,7 +112,7 @@ def test_checkpoints_come_early_in_a_term_and_then_rarely() -> None:
     leader, times = Leader((A, MONTH_SECONDS)), []
     for now in range(8 * 3600):
         leader.timers.poll_expired(now, limit=1)
-        if leader.timers.poll_checkpoints(now, limit=1):
+        if leader.timers.poll_checkpoints(now, 0, limit=1):
             leader.grant(A, MONTH_SECONDS, MONTH_SECONDS - now, EPOCH)
             times.append(now)
     intervals = [later - earlier for earlier, later in itertools.pairwise([0, *times])]
@@ -122,7 +122,7 @@ def test_checkpoints_come_early_in_a_term_and_then_rarely() -> None:
 
 def test_the_checkpoints_of_many_leases_are_spread() -> None:
     timers = started_at_100(*numbered(1000, 600))
-    counts = [len(timers.poll_checkpoints(105 + step / 2, limit=1000)) for step in range(1, 6)]
+    counts = [len(timers.poll_checkpoints(105 + step / 2, 0, limit=1000)) for step in range(1, 6)]
     assert (sum(counts), max(counts) < 400) == (1000, True)
 
 
@@ -130,4 +130,4 @@ def test_a_lease_that_is_kept_alive_gets_no_checkpoint_once_the_term_is_establis
     timers = started_at_100((A, 60))
     for now in range(140, 1000, 20):
         timers.extend(A, now + 60)
-        assert timers.poll_checkpoints(now + 19.9, limit=1) == []
+        assert timers.poll_checkpoints(now + 19.9, 0, limit=1) == []

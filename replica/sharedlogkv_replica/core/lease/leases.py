@@ -8,10 +8,26 @@ These are the leases of clients. `core/leadership/leader_lease.py` has the lease
 | the lease of a key | in the log: the header `slkv-rev` of the key's record (`core/revisions.py`) |
 | the deadline of a lease | only in the leader's memory (`lease_timers.py`), so that a keepalive needs no record |
 | a *checkpoint*: the time that a lease had left | in the log: the lease's record, written again |
+| the time that has passed since the checkpoints | in the log: one record of the *lease clock*, for all leases |
 
-A new leader does not know the deadlines of its predecessor. It gives each lease the time of its checkpoint, or its
-whole time to live. A keepalive removes the checkpoint before it is confirmed. So a lease may outlast its time to live,
-but it never ends early. tests/models/Lease.tla checks this rule. The idea of checkpoints comes from etcd's lessor.
+A new leader does not know the deadlines of its predecessor. It gives each lease the rest of its checkpoint, or its
+whole time to live. A keepalive removes a shorter checkpoint before it is confirmed. So a lease may outlast its time to
+live, but it never ends early. tests/models/Lease.tla checks this rule. Checkpoints come from etcd's lessor.
+
+**The lease clock** counts the seconds in which the leaders of one epoch (`checkpoint_epoch.py`) have led. A new leader
+continues from the recorded time. Each checkpoint notes the clock's time, and so does the grant of a long lease:
+
+| record | the lease has left |
+|---|---|
+| `\0E<id>`: `{"ttl":300,"remaining":300,"clock":1000,…}` | 300 s |
+| `\0Slkv/lease-clock`: `{"seconds":1030,…}` | 270 s |
+| `\0Slkv/lease-clock`: `{"seconds":1060,…}` | 240 s |
+
+A keepalive needs no record while the log still gives its lease the whole time to live. Such a lease is *renewed*. The
+leader removes the checkpoints of the renewed leases before it records the clock.
+
+Earlier releases take such a grant for an ordinary checkpoint, so their leaders remove it at a keepalive. They drop the
+clock's time from their records and snapshots, which only makes the lease end later.
 
 When a lease ends, the leader deletes its keys in one ordinary transaction. Followers never look at a clock.
 """
@@ -76,6 +92,8 @@ class Leases:
         lease_id, lease = parse_lease_key(key), None if value is None else decode_lease(value)
         previous = self.granted.pop(lease_id) if lease is None else self.granted.put(lease_id, lease)
         self._charge(previous, lease)
+        if self.timers is not None and lease != previous:  # a repeated record says nothing about a keepalive
+            self.timers.renewed.pop(lease_id, None)
         if previous is not None:
             self._count(key, previous, -1)
             if lease is None or lease.user != previous.user:
@@ -176,10 +194,10 @@ class Leases:
             assert lease is not None, "the index has only granted leases"
             yield lease_id, lease
 
-    def start_timers(self, checkpoint_epoch: int) -> LeaseTimers:
+    def start_timers(self, checkpoint_epoch: int, clock_seconds: int = 0) -> LeaseTimers:
         """Begin a term with new timers, and return them. They use the checkpoints of this epoch, which is above 0."""
         self.stop_timers()
-        timers = self.timers = LeaseTimers(self.granted, self.garbage, checkpoint_epoch)
+        timers = self.timers = LeaseTimers(self.granted, self.garbage, checkpoint_epoch, clock_seconds)
         return timers
 
     def stop_timers(self) -> None:

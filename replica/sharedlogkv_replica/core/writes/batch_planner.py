@@ -47,11 +47,12 @@ from sharedlogkv_replica.core.lease.lease_records import (
     LEASE_KEY_PREFIX,
     Lease,
     decode_lease,
+    encode_lease_clock,
     parse_lease_key,
 )
 from sharedlogkv_replica.core.reads.compares import SCAN_LIMIT_KEYS
 from sharedlogkv_replica.core.reads.ranges import check_revision
-from sharedlogkv_replica.core.records import ORIGIN_LIMIT_BYTES, Entry, LeaseId, Position, Revision
+from sharedlogkv_replica.core.records import NO_LEASE, ORIGIN_LIMIT_BYTES, Entry, LeaseId, Position, Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, build_rev, lease_of, revision_of
 from sharedlogkv_replica.core.storage.store import Store, Versioned
 from sharedlogkv_replica.core.writes.account_changes import AccountChange
@@ -471,6 +472,8 @@ class BatchPlanner:
         quota = "" if ledger is None else ledger.choose_payer(transaction.user, key)
         source = FROM_ACCOUNT if transaction.auth_revision > 0 else ""
         lease = Lease(ttl_seconds, transaction.user, ends_when_empty=key is not None, quota=quota, source=source)
+        if self._timers is not None and self._timers.outlasts_interval(lease_id, lease, self._now):
+            lease, self._has_checkpoints = self._timers.add_checkpoint(lease, ttl_seconds, self._now), True
         self._draft.write_lease(lease_id, lease)
 
     def _keep_alive(self, lease_id: LeaseId, transaction: Transaction) -> LeaseState:
@@ -478,7 +481,8 @@ class BatchPlanner:
         lease = self._writer.require_lease(lease_id, transaction, moves_end=True)
         if self._timers is not None and not self._draft.has_ended(lease_id):
             self._timers.extend(lease_id, self._now + lease.ttl_seconds)
-        if lease.checkpoint_epoch:  # of any epoch, because the next leader may continue an earlier one
+        # A checkpoint of another epoch goes too, because the next leader may continue an earlier one.
+        if lease.checkpoint_epoch and (self._timers is None or not self._timers.renew(lease_id, lease)):
             self._draft.write_lease(lease_id, lease.without_checkpoint())
         return LeaseState(lease.ttl_seconds, float(lease.ttl_seconds))
 
@@ -500,13 +504,18 @@ class BatchPlanner:
             self._end_lease(lease_id)
 
     def _checkpoint(self, lease_id: LeaseId) -> None:
-        lease, deadline = self._draft.get_lease(lease_id), self._find_deadline(lease_id)
-        if lease is None or deadline is None or self._timers is None:
+        timers, lease, deadline = self._timers, self._draft.get_lease(lease_id), self._find_deadline(lease_id)
+        if timers is None:
             return
-        remaining_seconds = max(0, math.ceil(deadline - self._now))
-        if remaining_seconds < self._timers.recorded_seconds(lease):
-            self._draft.write_lease(lease_id, lease.with_checkpoint(remaining_seconds, self._timers.checkpoint_epoch))
-            self._has_checkpoints = True
+        if lease_id == NO_LEASE:
+            self._draft.append(encode_lease_clock(timers.record_clock(self._now), timers.checkpoint_epoch))
+        elif lease is not None and timers.is_clock_due and lease_id in timers.renewed:
+            self._draft.write_lease(lease_id, lease.without_checkpoint())
+        elif lease is not None and deadline is not None:
+            remaining_seconds = max(0, math.ceil(deadline - self._now))
+            if remaining_seconds < timers.recorded_seconds(lease):
+                self._draft.write_lease(lease_id, timers.add_checkpoint(lease, remaining_seconds, self._now))
+                self._has_checkpoints = True
 
     def _find_deadline(self, lease_id: LeaseId) -> float | None:
         """Return the deadline of a lease; None if its timer has not started, or if this batch has ended the lease.

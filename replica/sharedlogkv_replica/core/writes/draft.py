@@ -12,7 +12,7 @@ from sharedlogkv_replica.core.access.authorization import KeyRanges
 from sharedlogkv_replica.core.control_records import Compaction, encode_control_record
 from sharedlogkv_replica.core.lease.lease_records import Lease, encode_lease
 from sharedlogkv_replica.core.records import Entry, LeaseId, Revision, entry_bound_bytes
-from sharedlogkv_replica.core.revisions import FOREIGN_REV, lease_of, record_bound_bytes
+from sharedlogkv_replica.core.revisions import FOREIGN_REV, REV_LIMIT_BYTES, lease_of, record_bound_bytes
 from sharedlogkv_replica.core.storage.store import Store, Versioned, entry_size, prefix_end
 from sharedlogkv_replica.core.tenants.quotas import LEASE_OVERHEAD_BYTES
 from sharedlogkv_replica.core.writes.quota_ledger import QuotaLedger
@@ -167,6 +167,8 @@ class Draft:
             self._ended_at.setdefault(lease_id, len(self.entries))
         self._replace_lease(lease_id, lease)
         self.append(encode_lease(lease_id, lease))
+        if lease is not None and lease.checkpoint_epoch:  # it takes the room of the header, so that every grant fits
+            self.entries_bytes -= REV_LIMIT_BYTES
 
     def write_compaction(self, revision: Revision) -> None:
         """Add the record of a `Compact`."""

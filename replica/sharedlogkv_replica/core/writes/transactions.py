@@ -111,7 +111,10 @@ class ExpireLease(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=8)
 
 
 class CheckpointLease(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=9):
-    """Record the remaining time of a lease, if it still exists. The result is None. It is never sent to a peer."""
+    """Record the remaining time of a lease, if it still exists. The result is None. It is never sent to a peer.
+
+    With `NO_LEASE`, record the lease clock (`core/lease/leases.py`).
+    """
 
     lease: LeaseId
 

@@ -25,6 +25,7 @@ from sharedlogkv_replica.core.control_records import (
     Term,
     encode_control_record,
 )
+from sharedlogkv_replica.core.lease.lease_records import LEASE_CLOCK_KEY, decode_lease_clock
 from sharedlogkv_replica.core.records import Entry, Offset
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.errors import Fenced, LogUnavailable, NoLeader, OutcomeUnknown, ReplicaError
@@ -223,7 +224,9 @@ class LeaderCommitter(Committer):
         )
         if state.has_skipped_records or state.lost.pending:  # a missing record may have removed a checkpoint
             epoch = 0
-        state.store.leases.start_timers(epoch or 1 + secrets.randbits(48))  # a term may recur in a copy of the log
+        epoch = epoch or 1 + secrets.randbits(48)  # a term may recur in a copy of the log
+        clock_seconds = decode_lease_clock(state.store.own_records.newest.get(LEASE_CLOCK_KEY), epoch)
+        state.store.leases.start_timers(epoch, clock_seconds)
         self.queue.refusal = None
         self._wake.set()
 

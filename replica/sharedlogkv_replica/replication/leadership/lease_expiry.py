@@ -42,7 +42,8 @@ async def expire_leases(leases: Leases, committer: Committer) -> None:
             operations: list[ExpireLease | CheckpointLease] = [*map(ExpireLease, expired)]
             if now >= next_checkpoints_at:
                 next_checkpoints_at = now + CHECK_SECONDS
-                operations += map(CheckpointLease, timers.poll_checkpoints(now, limit=CHECKPOINTS_PER_CHECK))
+                due = timers.poll_checkpoints(now, leases.checkpoint_count, limit=CHECKPOINTS_PER_CHECK)
+                operations += map(CheckpointLease, due)
             await _carry_out(operations, committer, completions)
         if leases.garbage:  # one slice at a time, so that no expiry waits for all of them
             await long_work.take_turn()
