@@ -1,6 +1,6 @@
 """No state of the log lets a new leader end a lease before its promise, and leases without a keepalive end.
 
-The planner, the timers and the map are real. The judge reads the JSON of the log by itself.
+The planner, the timers and the map are real. The checks decode the JSON of the log themselves.
 """
 
 import json
@@ -9,9 +9,26 @@ from random import Random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.core.lease.lease_records import LEASE_CLOCK_KEY, decode_lease_clock, lease_key
+from sharedlogkv_replica.core.lease.lease_records import (
+    LEASE_CLOCK_KEY,
+    Lease,
+    decode_lease,
+    decode_lease_clock,
+    encode_lease,
+    lease_key,
+)
 from sharedlogkv_replica.core.lease.lease_timers import MIN_CLOCK_LEASES
-from sharedlogkv_replica.core.records import Entry, LeaseId, Offset, Revision, lease_id_of, records_from
+from sharedlogkv_replica.core.lease.leases import MAX_TTL_SECONDS
+from sharedlogkv_replica.core.records import (
+    Entry,
+    LeaseId,
+    Offset,
+    Revision,
+    entry_bound_bytes,
+    lease_id_of,
+    records_from,
+)
+from sharedlogkv_replica.core.revisions import record_bound_bytes
 from sharedlogkv_replica.core.storage.store import Store
 from sharedlogkv_replica.core.writes.batch_planner import BatchPlanner
 from sharedlogkv_replica.core.writes.transactions import (
@@ -179,3 +196,30 @@ def test_leases_follow_the_clock_again_after_an_earlier_release_has_dropped_its_
     log.lead(300, [])
     assert {log.written.count(lease_key(lease)) for lease in CROWD} == {2}
     assert max(map(log.logged_seconds, CROWD)) < CROWD_TTL_SECONDS - 200
+
+
+def test_a_keepalive_for_a_grant_that_has_failed_does_not_stop_the_clock():
+    log = LedLog(Random(0))
+    log.queue += [(GrantLease(USED[0], 90),), (KeepLeaseAlive(USED[0]),)]
+    log.commit(fails=True)
+    log.lead(20, [])
+    assert LEASE_CLOCK_KEY in log.written
+
+
+def test_a_grant_with_a_checkpoint_fits_each_batch_that_the_plain_grant_fits():
+    store, lease = Store(), Lease(MAX_TTL_SECONDS, "", ends_when_empty=False)
+    store.leases.start_timers(1 << 48, 10**10)
+    plain = encode_lease(USED[0], lease)
+    room_bytes = record_bound_bytes(plain.key, plain.value)
+    planner = BatchPlanner(store, revision=Revision(1), room_bytes=room_bytes, now=0.0)
+    planner.add(Transaction((GrantLease(USED[0], lease.ttl_seconds),)))
+    [entry] = planner.entries
+    assert (b'"clock"' in entry.value, entry_bound_bytes(entry) <= room_bytes) == (True, True)
+
+
+@given(st.sampled_from([None, "x", -1, 10**11, 1e300, [], {}]))
+def test_a_time_of_an_unknown_form_shortens_no_lease_and_hides_none(time):
+    clock = json.dumps({"seconds": time, "checkpointEpoch": 1}).encode()
+    assert decode_lease_clock((Offset(0), LEASE_CLOCK_KEY, clock, None), 1) == 0
+    fields = {"ttl": 9, "user": "", "endsWhenEmpty": False, "remaining": 5, "checkpointEpoch": 1, "clock": time}
+    assert decode_lease(json.dumps(fields).encode()) == Lease(9, "", False, 5, 1)
