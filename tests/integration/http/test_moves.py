@@ -81,7 +81,7 @@ async def resume_writes(store):
 
 
 def describe(store):
-    leases = [(lease_id, lease.parts()) for lease_id, lease in store.replica.store.leases.scan(LeaseId(""))]
+    leases = [(name, lease.without_checkpoint()) for name, lease in store.replica.store.leases.scan(LeaseId(""))]
     return list(store.replica.store.scan_visible_with_origins(b"", None)), leases
 
 
