@@ -772,7 +772,10 @@ paths:
           in: query
           description: |
             With `all`, an admin also gets the users and roles from etcd's API; otherwise only their numbers.
-            Without this parameter, a store that has some logs a warning that the backup lacks them.
+            `all` also begins a backup: this replica keeps the revision for the pages of `/v1/backup/keys`, however
+            much is written meanwhile. That ends with the last page, after two minutes without a page, if memory is
+            short, or to make room for a fifth backup. Further pages need the history.
+            Without this parameter, a store that has users or roles logs a warning that the backup lacks them.
           schema: {type: string, enum: [all, count]}
         - name: format
           in: query

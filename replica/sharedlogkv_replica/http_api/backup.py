@@ -65,7 +65,7 @@ class BackupEndpoints:
         return self._pipeline.admit(request, parameters, functools.partial(self._pipeline.defer, request, render))
 
     def _render_summary(self, request: Request, wanted_accounts: str | None) -> Response:
-        keys = self._service.backups.count_keys(request)
+        keys = self._service.backups.count_keys(request, keeps_revision=wanted_accounts == "all")
         identity, restore, problem, map_state = self._service.backups.describe_source()
         store: JsonObject = {"id": identity.store_id, "name": identity.owner}
         if identity.previous_store_id:
@@ -102,7 +102,7 @@ class BackupEndpoints:
 
     def _render_keys(self, request: Request, query: KeyPageQuery) -> Answer:
         check_history(self._service.past.replica, query.revision, accepts_doubt=read_options.accepts_doubt(request))
-        page = self._service.reads.list_keys(request, query)
+        page = self._service.backups.list_kept_keys(request, query) or self._service.reads.list_keys(request, query)
         if isinstance(page, KeyPageQuery):
             return self._defer_keys(request, page)
         document: JsonObject = {"revision": page.revision, **describe_backup_page(page.items)}

@@ -34,7 +34,8 @@ from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.replication.status import describe_map
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.guard import Guard
-from sharedlogkv_replica.service.pages import LeasePageQuery
+from sharedlogkv_replica.service.kept_revisions import find_kept, keep_revision
+from sharedlogkv_replica.service.pages import KeyPage, KeyPageQuery, LeasePageQuery
 from sharedlogkv_replica.service.permissions import ADMIN_OF_ALL, READER_OF_ALL, is_admin
 from sharedlogkv_replica.service.state import StoreState
 from sharedlogkv_replica.service.transaction_rights import build_command
@@ -114,11 +115,23 @@ class Backups:
         """True if the log is encrypted."""
         return self._replica.log.keyring is not None
 
-    def count_keys(self, call: Call) -> int:
-        """Return the number of keys. Raises `AccessDenied` unless the caller may read all of them."""
+    def count_keys(self, call: Call, *, keeps_revision: bool) -> int:
+        """Return the number of keys, and perhaps keep them for `list_kept_keys`.
+
+        Raises:
+            AccessDenied: the caller may not read all keys.
+        """
         self._guard.require_permission(call, READER_OF_ALL)
         self._guard.audit.record_command(call, query=b"")  # each backup begins with this call
+        if keeps_revision:
+            keep_revision(self._replica.state)
         return len(self._replica.store)
+
+    def list_kept_keys(self, call: Call, query: KeyPageQuery) -> KeyPage | KeyPageQuery | None:
+        """Return the result of `Reads.list_keys` without the history; None if the page's revision is not kept."""
+        self._guard.require_permission(call, READER_OF_ALL)  # `historyStarts` hides nothing from such a caller
+        kept = find_kept(self._replica.state, query)
+        return None if kept is None else kept.list_keys(query, call.require_caller())
 
     def describe_source(self) -> BackupSource:
         """Return the store as a backup names it. The caller has passed `count_keys`."""

@@ -10,6 +10,7 @@ from sharedlogkv_replica.core.changes.past_view import PastView
 from sharedlogkv_replica.core.lease.leases import Leases
 from sharedlogkv_replica.core.packed_origins import PackedOrigin
 from sharedlogkv_replica.core.records import LEASE_ID_DIGITS, LeaseId, Revision
+from sharedlogkv_replica.core.snapshot.keys import KeySource
 from sharedlogkv_replica.core.storage.store import Store
 from sharedlogkv_replica.service.permissions import is_admin
 
@@ -66,7 +67,7 @@ class LeasePage:
 
 
 def scan_keys(
-    store: Store | PastView, query: KeyPageQuery, caller: Caller, *, revision: Revision
+    store: Store | PastView | KeySource, query: KeyPageQuery, caller: Caller, *, revision: Revision
 ) -> KeyPage | KeyPageQuery:
     """Return one page of the store at `revision`.
 

@@ -23,6 +23,7 @@ from sharedlogkv.client.past.pages import split_origins
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES
 from sharedlogkv_replica.core.writes.branch_rules import request_limit_bytes
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
+from sharedlogkv_replica.service.kept_revisions import MAX_KEPT
 from tests.support.replica.access import build_policy, build_user, token_of
 from tests.support.replica.cli import build_environ
 from tests.support.replica.contents import fill, read_contents, with_store
@@ -87,22 +88,44 @@ def test_a_backup_in_the_first_format_is_restored(start_store, slkv):
     assert {lease["id"]: lease["ttl"] for lease in leases}[items[2]["lease"]] == 600
 
 
-@pytest.mark.parametrize("history_bytes", [1 << 20, 4096], ids=["from the history", "from the log"])
-def test_a_backup_has_one_revision_although_the_store_changes(start_store, slkv, tmp_path, monkeypatch, history_bytes):
-    source, copy, rounds = start_store(history_bytes=history_bytes), BackupWriter.copy_items, itertools.count()
-    fill(source.url, 600)
-    expected = read_contents(source.url)
+def write_after_first_page(monkeypatch, url, *, displaces):
+    """Change unsent keys during the next backup. With `displaces`, other backups displace its kept revision."""
+    copy, rounds = BackupWriter.copy_items, itertools.count()
 
     def copy_and_write(writer, page):
         copy(writer, page)
         if not next(rounds):
             change = f'{{"then":[{{"delete":"key/00005","prefix":true}},{{"put":"new","value":"{"x" * 5000}"}}]}}'
-            urllib.request.urlopen(f"{source.url}/v1/txn", change.encode(), timeout=30).close()
+            urllib.request.urlopen(f"{url}/v1/txn", change.encode(), timeout=30).close()
+            for _ in range(MAX_KEPT if displaces else 0):
+                urllib.request.urlopen(f"{url}/v1/backup?accounts=all", timeout=30).close()
 
     monkeypatch.setattr(BackupWriter, "copy_items", copy_and_write)
-    result = slkv(source.url, "backup", tmp_path / "backup")
+
+
+@pytest.mark.parametrize(
+    ("origin", "options"),
+    [("kept", []), ("kept", ["--consistency=eventual"]), ("history", []), ("log", [])],
+)
+def test_a_backup_has_one_revision_although_the_store_changes(
+    start_store, slkv, tmp_path, monkeypatch, origin, options
+):
+    source = start_store(history_bytes=1 << 20 if origin == "history" else 4096)
+    fill(source.url, 600)
+    expected = read_contents(source.url)
+    write_after_first_page(monkeypatch, source.url, displaces=origin != "kept")
+    result = slkv(source.url, "backup", tmp_path / "backup", *options)
     assert read_file(tmp_path / "backup") == expected != read_contents(source.url)
-    assert ("reading the log" in result.notes) == (history_bytes == 4096)
+    assert ("reading the log" in result.notes) == (origin == "log")
+
+
+def test_an_eventual_backup_that_loses_its_revision_leaves_no_file(start_store, slkv, tmp_path, monkeypatch):
+    source = start_store(history_bytes=4096)
+    fill(source.url, 600)
+    write_after_first_page(monkeypatch, source.url, displaces=True)
+    result = slkv(source.url, "backup", tmp_path / "backup", "--consistency=eventual")
+    assert (result.status, "no backup was saved" in result.notes) == (ExitStatus.UNAVAILABLE, True)
+    assert not list(tmp_path.iterdir())
 
 
 def test_a_backup_at_a_revision_or_a_moment_has_the_keys_and_leases_of_that_time(start_store, slkv, tmp_path):

@@ -118,7 +118,7 @@ def test_all_pages_come_from_the_replica_with_the_highest_revision(replicas, sta
 
 
 def test_no_page_comes_through_a_new_connection(replicas, slkv, tmp_path):
-    with balancing(replicas[:1], cut_at=b"/v1/backup/keys") as service:
+    with balancing(replicas[1:2], cut_at=b"/v1/backup/keys") as service:
         failed = slkv(service, "backup", tmp_path, EVENTUAL)
     assert (failed.status, "may reach another replica" in failed.notes) == (ExitStatus.UNAVAILABLE, True)
     assert not list(tmp_path.iterdir())

@@ -2,6 +2,8 @@
 
 import base64
 import json
+import secrets
+import subprocess
 from contextlib import contextmanager
 
 import pytest
@@ -146,3 +148,27 @@ def test_the_command_knows_whether_a_store_of_the_release_is_encrypted(release, 
         assert "not encrypted in an export" in list_warnings(url, "export", tmp_path / "keys.json")[0]
         assert "not encrypted in this store" in list_warnings(plain, "restore", file)[0]
         assert read_values(plain) == read_values(url)
+
+
+@for_each([RELEASE_0_4])
+@pytest.mark.parametrize("is_command_earlier", [False, True])
+def test_a_backup_during_writes_has_one_revision_if_one_side_is_of_the_release(release, is_command_earlier, tmp_path):
+    earlier, history = build_environ(PYTHONPATH=str(release.unpack() / "client")), "--history-bytes=1Mi"
+    with serving(release, history) as old, leading(history) as replica, serving(release) as target:
+        url, environ = (
+            (f"http://127.0.0.1:{replica.http_port}", earlier) if is_command_earlier else (old, build_environ())
+        )
+        for prefix in "abcdefgh":
+            fill(url, 10, prefix=prefix, value=secrets.token_hex(40_000))
+        expected, command = read_values(url), ["slkv", "backup", "-", f"--url={url}", "--timeout=60s"]
+        with subprocess.Popen(
+            command, env=environ, stdout=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0
+        ) as saving:
+            head = saving.stdout.read(1)  # the full pipe now stops the command
+            for _ in range(4):
+                fill(url, 10, prefix="h", value="x" * 80_000)
+            rest, notes = saving.communicate()
+        assert (saving.returncode, b"reading the log" in notes) == (0, not is_command_earlier), notes
+        (tmp_path / "file").write_bytes(head + rest)
+        run("slkv", "restore", str(tmp_path / "file"), f"--url={target}", "--timeout=60s", environ=earlier)
+        assert read_values(target) == expected

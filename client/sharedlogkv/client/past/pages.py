@@ -4,8 +4,6 @@ The pages of a backup keep the members `time` and `user` of their `items` in a l
 to restore an item with these members, but ignore the list. So they restore today's backups.
 """
 
-import asyncio
-import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
@@ -15,12 +13,8 @@ from sharedlogkv.client.messages import Answer, Query, Request
 from sharedlogkv.client.model import Json
 from sharedlogkv.client.transport import Transport
 
-BUSY_PAGE_ITEMS: Final = 100
+_PAGE_ITEMS: Final = 250
 """A replica answers nobody while it renders a page. So larger pages would delay the writes of other clients."""
-IDLE_PAGE_ITEMS: Final = 1000
-IDLE_SECONDS: Final = 1.0
-"""A store counts as idle after this time without a write."""
-_MAX_PAUSE_SECONDS: Final = 0.01
 _MEMBERS: Final = ("time", "user")
 _NO_HEADERS: Final[Mapping[str, str]] = {}
 
@@ -59,24 +53,15 @@ def join_origins(page: Json) -> list[Json]:
 async def read_pages(
     transport: Transport, path: str, query: Query, headers: Mapping[str, str] = _NO_HEADERS
 ) -> AsyncIterator[Page]:
-    """Yield all pages of a list. Each is emptied before the next one arrives, which saves memory.
-
-    While other clients write, the pages are small, and a short pause follows each one. A change of the session's token
-    reveals these writes, because the token contains the replica's revision.
-    """
-    cursor, written_at = None, time.monotonic()
+    """Yield all pages of a list. Each is emptied before the next one arrives, which saves memory."""
+    cursor = None
     while True:
-        began, token = time.monotonic(), transport.token
-        limit = IDLE_PAGE_ITEMS if began - written_at > IDLE_SECONDS else BUSY_PAGE_ITEMS
-        answer = await ask_page(transport, path, {**query, "limit": limit, "cursor": cursor}, headers)
+        answer = await ask_page(transport, path, {**query, "limit": _PAGE_ITEMS, "cursor": cursor}, headers)
         page = Page(answer.json(), answer.body, answer.headers.get("SLKV-Doubt", ""))
         yield page
         if (cursor := page.document.get("cursor")) is None:
             return
         del answer, page.document, page.body
-        if transport.token != token:
-            written_at = time.monotonic()
-            await asyncio.sleep(min(written_at - began, _MAX_PAUSE_SECONDS))
 
 
 async def ask_page(transport: Transport, path: str, query: Query, headers: Mapping[str, str] = _NO_HEADERS) -> Answer:

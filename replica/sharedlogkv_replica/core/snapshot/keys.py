@@ -17,11 +17,15 @@ first time, its previous value is *preserved*. So a snapshot begins in constant 
 For a key that did not exist, the next live key is noted, and the cursor jumps there. Otherwise the cursor might never
 overtake a client that appends keys quickly.
 
+A backup reads the same state key by key, and moves the cursor itself (`service/kept_revisions.py`).
+
 **The receiver keeps the blocks,** but reads each entry to check it. It derives the sizes, the keys of leases, the use
 of quotas, and the digest. A sum from the donor would not show that the donor's blocks are wrong.
 """
 
-from collections.abc import Sequence
+import heapq
+import itertools
+from collections.abc import Iterator, Sequence
 from typing import Final, final
 
 import msgspec
@@ -42,6 +46,8 @@ _DECODER: Final = msgspec.msgpack.Decoder(tuple[list[bytes] | bytes, list[bytes]
 _ENTRY_BYTES: Final = 30  # approximate size of an entry, beside its key and value
 _PRESERVED_BYTES: Final = 38  # the same for the memory of a preserved key
 _ABSENT: Final = b""  # as the header of a preserved key: it did not exist, and its value is the next key, if any
+
+_RELEASED_KEYS: Final = 4000  # in one step; more than a page passes
 
 _BLOCK_WEIGHT: Final = 2048
 _PRESERVED_WEIGHT: Final = PART_BYTES // 256
@@ -149,13 +155,32 @@ class KeySource:
 
     def _add_changed(self, part: _Part, key: bytes) -> None:
         """Add a preserved key, and move the cursor beyond it."""
-        found = self._preserved.pop(key)
-        assert found is not None, "the key is preserved"
+        found = self._release(key)
         rev, value, _ = found
         part.add_preserved(key, found)
-        self.pinned_bytes -= _PRESERVED_BYTES + len(key) + len(value)
         if self._cursor == key:
             self._cursor = (value or None) if rev == _ABSENT else key + b"\x00"
+
+    def _release(self, key: bytes) -> WithOrigin:
+        found = self._preserved.pop(key)
+        assert found is not None, "the key is preserved"
+        self.pinned_bytes -= _PRESERVED_BYTES + len(key) + len(found[1])
+        return found
+
+    def scan_visible_with_origins(self, start: bytes, end: bytes | None) -> Iterator[tuple[bytes, WithOrigin | None]]:
+        """Yield a range from the cursor on, as `PastView` does. A reader uses this and `advance`, or `next_part`."""
+        preserved, live = self._preserved.scan_with_origins(start, end), self._map.scan_with_origins(start, end)
+        last_key = b""
+        for key, found in heapq.merge(preserved, live, key=lambda entry: entry[0]):  # a preserved key comes first
+            if key != last_key:
+                yield key, None if found[0] == _ABSENT else found
+            last_key = key
+
+    def advance(self, cursor: bytes) -> None:
+        """Move the cursor forward, and release preserved keys below it. Later calls release the rest."""
+        self._cursor = cursor
+        for key in list(itertools.islice(self._preserved.scan_keys(b"", cursor), _RELEASED_KEYS)):
+            self._release(key)
 
     def close(self) -> None:
         """See `Source`."""
