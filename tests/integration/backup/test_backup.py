@@ -8,6 +8,7 @@ import re
 import resource
 import stat
 import subprocess
+import sys
 import urllib.error
 import urllib.request
 from datetime import UTC, datetime
@@ -126,6 +127,16 @@ def test_an_eventual_backup_that_loses_its_revision_leaves_no_file(start_store, 
     result = slkv(source.url, "backup", tmp_path / "backup", "--consistency=eventual")
     assert (result.status, "no backup was saved" in result.notes) == (ExitStatus.UNAVAILABLE, True)
     assert not list(tmp_path.iterdir())
+
+
+def test_a_command_without_isal_saves_the_same_content(start_store, slkv, tmp_path):
+    source = start_store()
+    with_store(source.url, write_all_kinds)
+    program = "import sys; sys.modules['isal'] = None; from sharedlogkv.cli.__main__ import main; main()"
+    command = [sys.executable, "-c", program, "backup", tmp_path / "zlib", "--url", source.url]
+    subprocess.run(command, env=build_environ(), capture_output=True, check=True)
+    assert slkv(source.url, "backup", tmp_path / "isal").status == 0
+    assert read_file(tmp_path / "zlib") == read_file(tmp_path / "isal") == read_contents(source.url)
 
 
 def test_a_backup_at_a_revision_or_a_moment_has_the_keys_and_leases_of_that_time(start_store, slkv, tmp_path):

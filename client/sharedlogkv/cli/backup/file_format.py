@@ -31,6 +31,11 @@ from sharedlogkv.cli.migration import snapshot_file
 from sharedlogkv.client.model import Json, encode_json
 from sharedlogkv.client.past.pages import Page, join_origins, split_origins
 
+try:  # ISA-L writes the same format 5 to 20 times as fast. The client alone does not install it.
+    from isal.isal_zlib import compressobj
+except ImportError:
+    from zlib import compressobj  # type: ignore[assignment]
+
 HEAD_BYTES: Final = 16 << 10
 """This much of a file contains its first line."""
 
@@ -68,7 +73,7 @@ class BackupWriter:
         self._encryption = encryption
         if encryption is not None:
             self._emit(_encode_header(header, is_encrypted=True))
-        self._compressor = zlib.compressobj(_COMPRESSION_LEVEL, wbits=_GZIP_WINDOW_BITS)
+        self._compressor = compressobj(_COMPRESSION_LEVEL, wbits=_GZIP_WINDOW_BITS)
         self._digest = hashlib.sha256()
         self._thread = ThreadPoolExecutor(1)  # it ends with this object
         self._compressed = self._thread.submit(self._compress, _encode_header(header, is_encrypted=False))
