@@ -10,7 +10,7 @@ which leaves one to each other backup of that revision.
 | many backups run | `MAX_KEPT` revisions are kept. A further one displaces the one with the oldest page. |
 | the map is dropped or detached | All are given up. |
 
-Pages without a kept revision come from the history, like those of any list, or fail with `HistoryGone`.
+A page without a kept revision comes from the history, or fails with `HistoryGone`.
 """
 
 import asyncio
