@@ -50,6 +50,7 @@ COMPILED = (
     "core/changes/history",
     "core/changes/history_check",
     "core/changes/history_index",
+    "core/changes/log_clock",
     "core/changes/range_tree",
     "core/changes/sorted_batch",
     "core/control_records",

@@ -701,10 +701,10 @@ paths:
     get:
       operationId: getChanges
       tags: [watches]
-      summary: Stream the past changes of a key or a range that the log still has.
+      summary: Stream the past changes of a key or a range.
       description: |
-        The replica reads the whole log; a watch is quicker, but reaches only as far as the history in memory. The last
-        change of each existing key is always in the log. Keys that the caller may not read are left out.
+        Unless its history in memory reaches back to `from`, the replica reads the whole log. The last change of each
+        existing key is always in the log. Keys that the caller may not read are left out.
       parameters:
         - $ref: "#/components/parameters/watchedKey"
         - $ref: "#/components/parameters/prefix"
@@ -738,9 +738,14 @@ paths:
       tags: [backup]
       summary: Stream the changes that lead to the state at a past moment or revision.
       description: |
-        The replica reads the whole log. The last change of each key is its state, but only if the last line has
-        `revision`. The caller must have `read` on the whole range. Only a read of all keys has leases.
+        The last change of each key is its state, but only if the last line has `revision`. The caller must have `read`
+        on the whole range. Only a read of all keys has leases. The replica reads the whole log if its history in
+        memory lacks the point, or if the state has leases.
       parameters:
+        - name: SLKV-Omit-Leases
+          in: header
+          description: The caller needs neither `leases` nor `expiries`, so memory also answers for keys with leases.
+          schema: {const: "true"}
         - name: at
           in: query
           required: true
@@ -1596,6 +1601,7 @@ components:
           type: array
         doubt: {description: "Why the state may lack keys or be of another moment; absent if it is proven.", type: string}
         oldestTime: {description: "With `doubt`, the oldest moment without one.", type: string, format: date-time}
+        omitsLeases: {description: "`leases` and `expiries` were left out, as the caller has allowed.", const: true}
         newestTime: {description: The time of the log's last record., type: string, format: date-time}
         revision: {$ref: "#/components/schemas/Revision"}
         error: {$ref: "#/components/schemas/Problem"}

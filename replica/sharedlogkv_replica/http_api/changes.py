@@ -1,4 +1,4 @@
-"""`GET /v1/changes`: streams the changes of a range that the log still has. `service/past.py` has the rules.
+"""`GET /v1/changes`: streams the changes of a range that memory or the log still has. `service/past.py` has the rules.
 
 | line | when |
 |---|---|
@@ -67,7 +67,7 @@ async def _make_lines(read: ChangeRead) -> AsyncGenerator[Lines, None]:
         async for changes in parts:
             yield Lines([*_describe_changes(changes), {"position": read.scan.position}], is_progress=not changes)
     hole = await read.find_hole()
-    last: JsonObject = {"complete": hole is None, "revision": read.scan.revision}
+    last: JsonObject = {"complete": hole is None, "revision": read.revision}
     if hole is not None:
         time = {"time": format_time(hole.time_ms)} if hole.time_ms else {}
         last["completeAfter"] = {"revision": hole.revision, **time, "cause": hole.cause.value}

@@ -6,6 +6,9 @@
 | `{"position":250,"items":[],"origins":[],"leases":[],"expiries":[]}` | for each part with changes, and each second |
 | `{"revision":812,"newestTime":"..."}` | last, if the changes so far are the wanted state; with `doubt` if unproven |
 | `{"error":{...}}` | last otherwise |
+
+If the caller sends `SLKV-Omit-Leases: true`, memory also answers for keys with leases. Then the last line has
+`omitsLeases`. It is a header field, because earlier releases refuse an unknown parameter.
 """
 
 import contextlib
@@ -32,6 +35,8 @@ from sharedlogkv_replica.http_server.urls import parse_moment, parse_query
 from sharedlogkv_replica.service.past import PastRead
 from sharedlogkv_replica.service.service import Service
 
+OMIT_LEASES_FIELD: Final = b"slkv-omit-leases"
+
 _PARAMETERS: Final = read_options.PARAMETERS | listing.RANGE_PARAMETERS | {"at"}
 
 
@@ -53,10 +58,11 @@ class PastEndpoint:
     def _respond(self, request: Request, target: ScanTarget, parameters: Mapping[str, bytes]) -> Response:
         key_range = listing.parse_range(parameters)
         read = self._service.past.open(request, target, key_range, accepts_doubt=read_options.accepts_doubt(request))
+        needs_leases = request.headers.get(OMIT_LEASES_FIELD, b"").lower() != b"true"
         return Response(
             200,
             NO_BUFFERING + JSON_LINES_TYPE + state_headers(self._service.state),
-            stream=ScanStream(_make_lines(read)),
+            stream=ScanStream(_make_lines(read, needs_leases=needs_leases)),
         )
 
 
@@ -70,12 +76,14 @@ def parse_point(name: str, text: bytes) -> ScanTarget:
     raise RequestRefused("bad-request", detail)
 
 
-async def _make_lines(read: PastRead) -> AsyncGenerator[Lines, None]:
+async def _make_lines(read: PastRead, *, needs_leases: bool) -> AsyncGenerator[Lines, None]:
     yield Lines([{"end": read.end}])
-    async with contextlib.aclosing(read.read_steps()) as steps:
+    async with contextlib.aclosing(read.read_steps(needs_leases=needs_leases)) as steps:
         async for step in steps:
             yield Lines([_describe_step(step)], is_progress=not (step.changes or step.leases or step.expiries))
     last: JsonObject = {"revision": read.revision, "newestTime": format_time(read.newest_ms)}
+    if read.recalled_revision is not None and not needs_leases:
+        last["omitsLeases"] = True
     if read.doubt is not None:
         last["doubt"] = read.doubt.cause
         if read.doubt.oldest_time is not None:

@@ -53,6 +53,7 @@ _VALUE_LIMIT_FIELD: Final = b"slkv-value-limit"
 _FIELDS: Final = frozenset(
     {b"accept", b"content-range", b"if-unmodified-since", b"last-event-id", *preconditions.FIELDS, *cors.FIELDS}
     | {b"slkv-resumes", cors.SITE_FIELD, _VALUE_LIMIT_FIELD, LOCK_FIELD, read_options.ACCEPT_DOUBT_FIELD}
+    | {past.OMIT_LEASES_FIELD}
 )
 _READER_OR_MONITOR: Final = Permission(Action.READ, Scope.ANY_KEY, Action.MONITOR)
 

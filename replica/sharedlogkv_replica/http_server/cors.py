@@ -26,7 +26,7 @@ _RESPONSE_HEADERS: Final = (
 _PREFLIGHT_HEADERS: Final = (
     b"Access-Control-Allow-Methods: %b\r\n"
     b"Access-Control-Allow-Headers: Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, "
-    b"Last-Event-ID, SLKV-Accept-Doubt, SLKV-Resumes, SLKV-Token\r\n"
+    b"Last-Event-ID, SLKV-Accept-Doubt, SLKV-Omit-Leases, SLKV-Resumes, SLKV-Token\r\n"
     b"Access-Control-Max-Age: 600\r\n"
 )
 

@@ -1,7 +1,10 @@
-"""Reads of the past from the log. `core/past/past_scan.py` and `change_scan.py` have the rules.
+"""Reads of past states and changes. `core/past/` has the rules.
 
-A read scans the whole log, and passes on the changes before its point. The client keeps the last change of each key, so
-the replica needs no memory for the state. A read of changes scans the whole log too, and has the same limits.
+The history in memory answers if it has the point. Otherwise a read scans the whole log, and passes on the changes
+before its point. The client keeps the last change of each key, so the replica needs no memory for the state.
+
+A scan also takes over if the history loses the point during a read, or if the caller needs past leases. Only the log
+has these.
 
 A plausible state that the log can't prove comes with a *doubt*. It must have each present key that has not changed
 since its point. If a known loss of records may falsify it, only a caller who accepts the doubt gets it.
@@ -15,11 +18,13 @@ from typing import Final, NamedTuple, final
 
 from sharedlogkv_replica.aio import clock, idle, long_work
 from sharedlogkv_replica.core.access.authorization import Action, KeyRange, allowed_ranges, key_end
-from sharedlogkv_replica.core.changes.moments import Moment, find_revision_at
+from sharedlogkv_replica.core.changes.moments import Moment, find_revision_at, find_state_at
 from sharedlogkv_replica.core.past.change_scan import ChangeScan, Hole, HoleCause
 from sharedlogkv_replica.core.past.hidden_changes import HiddenChanges
-from sharedlogkv_replica.core.past.past_scan import Change, PastScan, ScanRefusal, ScanStep, ScanTarget
+from sharedlogkv_replica.core.past.past_scan import ALL_KEYS, Change, PastScan, ScanRefusal, ScanStep, ScanTarget
+from sharedlogkv_replica.core.past.recall import STEP_BYTES, STEP_RECORDS, recall_changes, recall_state
 from sharedlogkv_replica.core.records import START, Batch, Position, Revision
+from sharedlogkv_replica.core.revisions import lease_of, revision_of
 from sharedlogkv_replica.core.tenants.shares import Pool
 from sharedlogkv_replica.core.times import format_time
 from sharedlogkv_replica.core.writes.branch_rules import list_parts
@@ -45,11 +50,6 @@ MAX_SCANS: Final = 2
 """Limit of one tenant's scans, and of the admins' scans. Each takes a connection, and a share of the processor."""
 ALL_SCANS: Final = 4
 """Limit of all scans. Beside a tenant with `MAX_SCANS`, it leaves one to another tenant, and one to admins."""
-
-STEP_RECORDS: Final = 250
-STEP_BYTES: Final = 256 << 10
-"""After this many records, or values of this size, a scan lets other work run."""
-
 
 _BEFORE_START: Final = (
     "it is before this replica's start, and the store may have had keys that the log's beginning lacks"
@@ -120,6 +120,19 @@ def find_revision_in_history(replica: Replica, moment: Moment) -> Revision:
     return revision
 
 
+def find_recalled_revision(replica: Replica, target: ScanTarget, *, hidden_before: int) -> Revision | None:
+    """Return the revision of `target` if memory has its state and all later changes, without doubt. Otherwise None."""
+    history, state, served = replica.history, replica.state, find_oldest_served(replica)
+    if not state.follows_log or state.has_skipped_records or state.lacks_records or state.evidence.is_log_suspect:
+        return None
+    revision = target.revision
+    if target.time_ms is not None and target.time_ms >= served.time_ms:
+        revision = find_state_at(history, Moment(target.time_ms))
+    merged_through = history.merged[-1].last if history.merged else 0
+    oldest = max(history.oldest_exact_revision, merged_through, served.revision, hidden_before)
+    return revision if revision is not None and oldest <= revision <= history.revision else None
+
+
 @final
 class PastReads:
     """Starts the scans of one replica.
@@ -187,12 +200,28 @@ class PastReads:
                     raise LogUnavailable("the replica stops; retry")
                 idle.note_activity()  # a scan takes memory without any input
                 for part in _split(batch):
-                    await long_work.take_turn()
-                    self.replica.state.load.book_to(READS)
-                    self.guard.admit_again(call)
-                    require_rights()
+                    await self._take_turn(call, require_rights)
                     yield part
                 position = batch.position
+
+    async def read_memory(
+        self, call: Call, steps: Iterator[list[Change]], require_rights: Callable[[], None]
+    ) -> AsyncGenerator[list[Change], None]:
+        """Yield the steps of a generator from `recall.py`. Raises `HistoryGone` if the history begins again."""
+        history, restarts = self.replica.history, self.replica.history.restarts
+        while True:
+            await self._take_turn(call, require_rights)
+            if history.restarts != restarts:
+                raise HistoryGone(0, history.oldest_revision)
+            if (changes := next(steps, None)) is None:
+                return
+            yield changes
+
+    async def _take_turn(self, call: Call, require_rights: Callable[[], None]) -> None:
+        await long_work.take_turn()
+        self.replica.state.load.book_to(READS)
+        self.guard.admit_again(call)
+        require_rights()
 
     def require_room(self, call: Call) -> None:
         """Raise `AccessDenied` or `Overloaded` unless the caller may begin another scan."""
@@ -208,12 +237,14 @@ class PastRead:
     Attributes:
         end: the position at which the scan ends.
         doubt: None if the state is proven, once `read_steps` has ended.
+        recalled_revision: the revision of the state if memory has answered, once `read_steps` has ended.
     """
 
     def __init__(
         self, reads: PastReads, call: Call, target: ScanTarget, key_range: KeyRange, *, accepts_doubt: bool
     ) -> None:
         self.doubt: Doubt | None = None
+        self.recalled_revision: Revision | None = None
         self._accepts_doubt = accepts_doubt
         self.end = reads.replica.position
         self._reads = reads
@@ -229,15 +260,15 @@ class PastRead:
     @property
     def revision(self) -> Revision:
         """The revision of the state, once `read_steps` has ended."""
-        return self._scan.revision
+        return self._scan.revision if self.recalled_revision is None else self.recalled_revision
 
     @property
     def newest_ms(self) -> int:
         """The time of the log's last record, once `read_steps` has ended."""
-        return self._scan.newest_ms
+        return self._scan.newest_ms or self._reads.replica.history.clock.last_ms
 
-    async def read_steps(self) -> AsyncGenerator[ScanStep, None]:
-        """Yield the parts of the scan. They are valid only if the iteration ends without an error.
+    async def read_steps(self, *, needs_leases: bool) -> AsyncGenerator[ScanStep, None]:
+        """Yield the parts of the read. They are valid only if the iteration ends without an error.
 
         Raises:
             PastOutOfReach: the log no longer has the state.
@@ -246,13 +277,14 @@ class PastRead:
             ReplicaError: an error of `SharedLog.scan` or `SharedLog.describe`.
         """
         reads = self._reads
-
-        def require_rights() -> None:
-            reads.guard.require(self._call, Action.READ, self._key_range)
-
         try:
             with reads.count_scan(self._call):
-                async with contextlib.aclosing(reads.read_log(self._call, self.end, require_rights)) as parts:
+                with contextlib.suppress(HistoryGone):
+                    async for changes in self._recall(needs_leases=needs_leases):
+                        yield ScanStep(changes, [], [], START)
+                if self.recalled_revision is not None:
+                    return
+                async with contextlib.aclosing(reads.read_log(self._call, self.end, self._require_rights)) as parts:
                     async for part in parts:
                         yield self._scan.add(part)
                 await self._judge()
@@ -260,6 +292,25 @@ class PastRead:
             if loss := await self._find_loss():
                 raise PastOutOfReach(self._format_target(), loss) from None
             raise
+
+    def _require_rights(self) -> None:
+        self._reads.guard.require(self._call, Action.READ, self._key_range)
+
+    async def _recall(self, *, needs_leases: bool) -> AsyncGenerator[list[Change], None]:
+        """Yield keys of the state from memory, and set `recalled_revision` after the last one.
+
+        If this ends early, a scan's changes lead to the same values for the keys so far.
+        """
+        replica, key_range = self._reads.replica, self._key_range
+        revision = find_recalled_revision(replica, self._target, hidden_before=self._start)
+        if revision is None or (needs_leases and key_range == ALL_KEYS and len(replica.store.leases.granted)):
+            return
+        steps = recall_state(replica.past_views, revision, key_range, tenant_of(self._call.require_caller()))
+        async for changes in self._reads.read_memory(self._call, steps, self._require_rights):
+            if needs_leases and any(lease_of(change.rev) for change in changes):
+                return
+            yield changes
+        self.recalled_revision = revision
 
     async def _find_loss(self) -> str:
         """Return which records the log has lost; empty if none. A scan takes such a loss for compaction."""
@@ -339,7 +390,8 @@ class ChangeRead:
 
     Attributes:
         end: the position at which the scan ends.
-        scan: tells the revision, once `read_changes` has ended.
+        scan: tells the position. It stays at the beginning if memory answers.
+        revision: the changes reach up to this revision, once `read_changes` has ended.
     """
 
     def __init__(
@@ -350,15 +402,41 @@ class ChangeRead:
         self._call = call
         self._key_range = key_range
         self._ranges = self._find_ranges()
-        starts = reads.hidden.select_starts(call.require_caller())
-        self.scan = ChangeScan(self._ranges, after=after, until=until, end=self.end, starts=starts)
+        self._after, self._until = after, until
+        self._starts = reads.hidden.select_starts(call.require_caller())
+        self.scan = self._create_scan(after)
+        self.revision = reads.replica.revision
 
     async def read_changes(self) -> AsyncGenerator[list[Change], None]:
         """Yield the changes of each part of the log. It raises the errors of `PastRead`, except `PastOutOfReach`."""
+        sent_revision, sent = 0, set[tuple[bytes, bytes]]()  # the last transaction from memory
         with self._reads.count_scan(self._call):
+            with contextlib.suppress(HistoryGone):
+                async for changes in self._reads.read_memory(self._call, self._recall(), self._require_rights):
+                    if changes and revision_of(changes[-1].rev) > sent_revision:
+                        sent_revision, sent = revision_of(changes[-1].rev), set()
+                    sent.update((change.key, change.rev) for change in changes)
+                    yield changes
+                return
+            if sent:
+                self.scan = self._create_scan(ScanTarget(Revision(sent_revision - 1)))
             async with contextlib.aclosing(self._reads.read_log(self._call, self.end, self._require_rights)) as parts:
                 async for part in parts:
-                    yield self.scan.add(part)
+                    yield [change for change in self.scan.add(part) if (change.key, change.rev) not in sent]
+            self.revision = self.scan.revision
+
+    def _create_scan(self, after: ScanTarget | None) -> ChangeScan:
+        return ChangeScan(self._ranges, after=after, until=self._until, end=self.end, starts=self._starts)
+
+    def _recall(self) -> Iterator[list[Change]]:
+        """Yield the changes from memory. Raises `HistoryGone` if it lacks some."""
+        replica, hidden = self._reads.replica, max((self._starts.find_for_range(*r) for r in self._ranges), default=0)
+        points = self._after or ScanTarget(Revision(0)), self._until or ScanTarget(self.revision)
+        after, until = (find_recalled_revision(replica, point, hidden_before=hidden) for point in points)
+        if after is None or until is None:
+            raise HistoryGone(0, replica.history.oldest_revision)
+        self.revision = min(self.revision, until)
+        yield from recall_changes(replica.history, after, self.revision, self._ranges)
 
     async def find_hole(self) -> Hole | None:
         """Return `ChangeScan.hole`. A scan takes a lost beginning for compaction, so the log is asked about it."""

@@ -372,6 +372,7 @@ def test_an_empty_result_says_why(start_store, slkv):
 
 def test_without_the_log_a_history_shows_what_the_memory_has(start_store, slkv, monkeypatch):
     url, service = start_store(history_bytes=64 << 10)
+    write(url, None, "a", "0")
     for letter in "wxyz":
         write(url, None, "filler", letter * 30_000)
     write(url, None, "a", "1")

@@ -21,6 +21,7 @@ from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, MemoryBroker
 from tests.support.replica.contents import read_values, take_moment, with_store
 from tests.support.replica.http import LOOPBACK, serving, serving_in_a_thread
+from tests.support.replica.past import ignore_memory
 from tests.support.replica.times import strip_times
 
 ACCEPT = {"SLKV-Accept-Doubt": "true"}
@@ -179,9 +180,10 @@ def test_a_backup_has_the_keys_that_only_the_replica_still_has(start_store, slkv
 @pytest.mark.asyncio
 @pytest.mark.parametrize("write_mode", WriteMode)
 async def test_a_beginning_that_is_lost_during_the_scan_is_named(write_mode, monkeypatch):
-    async with serving(write_mode=write_mode) as service:
+    async with serving(write_mode=write_mode, history_bytes=1) as service:
         await write(service, "pear")
         cut, revision = service.broker.end, await write(service, "apple")
+        await write(service, "later")
         scan = service.replica.log.scan
         monkeypatch.setattr(service.replica.log, "scan", lambda: service.broker.delete_before(cut) or scan())
         assert "BeginningLost" in await read_past(service, revision)
@@ -231,7 +233,8 @@ async def check_client_at(service, revision):
 
 @pytest.mark.asyncio
 @pytest.mark.parametrize("write_mode", WriteMode)
-async def test_a_raised_retention_brings_back_no_compacted_moment_and_later_ones_are_in_reach(write_mode):
+async def test_a_raised_retention_brings_back_no_compacted_moment_and_later_ones_are_in_reach(write_mode, monkeypatch):
+    ignore_memory(monkeypatch)
     async with serving(write_mode=write_mode) as service:
         await write(service, "price", b"0.50")
         compacted = await write(service, "before")
@@ -290,6 +293,7 @@ def test_each_reader_takes_the_consistency_that_works_without_the_log(start_stor
 
 @pytest.mark.asyncio
 async def test_a_scan_that_skips_a_damaged_record_names_it(monkeypatch):
+    ignore_memory(monkeypatch)
     async with serving() as service:
         revision, scan = await write(service, "pear"), service.replica.log.scan
 

@@ -104,7 +104,14 @@ class ChangeReader:
                 if not await self._add(change):
                     break
             self._present = watch.revision
-        return oldest if start == "oldest" else 0
+        return oldest if start == "oldest" and oldest and await self._may_have_older_changes() else 0
+
+    async def _may_have_older_changes(self) -> bool:
+        """Return False if the keys' first change is in memory. Only then a watch from revision 0 gets anywhere."""
+        with contextlib.suppress(HistoryGone):
+            async with self.sources.open_watch(0, progress=True) as watch:
+                return (await anext(watch)).revision == 0  # the replica has not finished its check
+        return True
 
     async def _read_log(self, through: int) -> None:
         """Read the changes up to a revision from the log. If that fails, note a hole."""

@@ -30,8 +30,8 @@ class Past:
     async def read_state(self, point: Point | None = None) -> State:
         """Return the state at a point. None is the present, as of the first call.
 
-        For a moment, the log is asked first, because only a scan notices a clock that has passed it twice. A moment
-        that is known to be before the store's beginning has no keys.
+        For a moment, the replica chooses between its memory and its log, because it knows whether the log's clock has
+        passed the moment twice. A moment that is known to be before the store's beginning has no keys.
 
         Raises:
             Forbidden: the user may not read all of the keys.
@@ -44,13 +44,14 @@ class Past:
             self._present = int(answer.json()["revision"])
         require_reached(point, self._present)
         if isinstance(point, datetime):
-            return await self.read_logged_state(point)
+            return await self.read_logged_state(point, needs_leases=False)
         return State(self.sources, self._present if point is None else point)
 
-    async def read_logged_state(self, point: Point) -> State:
-        """Return the state from the log, or from the replica's memory if only that reaches the point."""
+    async def read_logged_state(self, point: Point, *, needs_leases: bool = True) -> State:
+        """Return the state from `GET /v1/past`, or from a list if only that reaches the point."""
+        scan = functools.partial(scan_state, self.sources, point, needs_leases=needs_leases)
         try:
-            log = await read_latest(functools.partial(scan_state, self.sources, point), self.sources.consistency)
+            log = await read_latest(scan, self.sources.consistency)
         except HistoryGone as refusal:
             if (state := await self._recall_state(point, refusal.problem)) is None:
                 raise

@@ -85,10 +85,11 @@ class Sources:
                 raise
             return None
 
-    async def scan(self, path: str, query: Query) -> AsyncGenerator[Json, None]:
+    async def scan(self, path: str, query: Query, *, needs_leases: bool = True) -> AsyncGenerator[Json, None]:
         """Yield the lines of a scan after the first one. The caller closes the iteration at its last line."""
         transport, position = self.store.transport, 0
-        answer = await transport.open_stream(Request("GET", path, query, self.headers))
+        headers = self.headers if needs_leases else {**self.headers, "SLKV-Omit-Leases": "true"}
+        answer = await transport.open_stream(Request("GET", path, query, headers))
         assert answer.rest is not None
         with contextlib.closing(answer), self.show_scan(answer.json()["end"]) as advance:
             while True:

@@ -115,7 +115,8 @@ class State:
         """See `LogState`. Only the log has the expiries, so it is read at the first question."""
         if self._expiries is None:
             try:
-                self._expiries = self.log or await scan_state(self.sources, self.revision)
+                log = None if self.log is None or "omitsLeases" in self.log.last_line else self.log
+                self._expiries = log or await scan_state(self.sources, self.revision)
             except HistoryGone:
                 self._expiries = LogState(self.sources.files)
         return self._expiries.find_expiry(lease)
@@ -134,11 +135,13 @@ class State:
         self.doubt = doubt or self.doubt
 
 
-async def scan_state(sources: Sources, point: Point, consistency: Consistency | None = "eventual") -> LogState:
-    """Return the state at a point, by the log. Raises `HistoryGone` if it is out of reach."""
+async def scan_state(
+    sources: Sources, point: Point, consistency: Consistency | None = "eventual", *, needs_leases: bool = True
+) -> LogState:
+    """Return the state at a point, by `GET /v1/past`. Raises `HistoryGone` if it is out of reach."""
     state, began = LogState(sources.files), datetime.now(UTC)
     query = {**sources.as_range, "at": encode_point(point), "consistency": consistency}
-    async with contextlib.aclosing(sources.scan("/v1/past", query)) as lines:
+    async with contextlib.aclosing(sources.scan("/v1/past", query, needs_leases=needs_leases)) as lines:
         while "revision" not in (line := await anext(lines)):
             state.apply(line)
     # After a linearizable read, the log's last record is a recent heartbeat or barrier.

@@ -41,6 +41,7 @@ from typing import Final, NamedTuple, final
 
 from sharedlogkv_replica.core.changes.deletions import Deletions
 from sharedlogkv_replica.core.changes.event_list import CHUNK_EVENTS, UNDO_ONLY, Chunk, EventList
+from sharedlogkv_replica.core.changes.log_clock import LogClock
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, is_successor, revision_of
 from sharedlogkv_replica.core.storage.store import Event, WithOrigin
@@ -90,6 +91,7 @@ class History:
         hidden_by_foreign: for each key with a foreign record, the value that the key had before.
         deletions: the deleted keys. They outlast the events.
         merged: the merged revisions, in ascending order.
+        clock: the times of the map's records. It outlasts the events.
     """
 
     def __init__(self, limit_bytes: int = DEFAULT_LIMIT_BYTES, *, chunk_events: int = CHUNK_EVENTS) -> None:
@@ -100,6 +102,7 @@ class History:
         self.revision = self.oldest_revision = self.previous_unreliable_through = Revision(0)
         self.hidden_by_foreign: Final[dict[bytes, WithOrigin | None]] = {}
         self.deletions = Deletions()
+        self.clock = LogClock()
         self.restarts = 0
         self.merged: Final[list[MergedRevisions]] = []
 
@@ -224,11 +227,13 @@ class History:
         self.size_bytes = self.events.size_bytes
         del self.merged[: bisect_right(self.merged, revision, key=itemgetter(1))]
         self.oldest_revision = max(self.oldest_revision, revision)
+        self.clock.history_begins_ms = self.clock.last_ms
 
     def restart(self, revision: Revision) -> list[Chunk]:
         """Begin again at `revision`, which the map has now. Return the dropped chunks, which take long to free."""
         self.restarts += 1
         self.merged.clear()
+        self.clock.history_begins_ms = self.clock.last_ms
         self.size_bytes = 0
         self.revision = self.oldest_revision = self.previous_unreliable_through = revision
         return self.events.clear()

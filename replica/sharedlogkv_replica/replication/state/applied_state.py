@@ -579,6 +579,7 @@ class AppliedState:
         for snapshot in self.open_snapshots:
             snapshot.preserve(batch.records)
         own_records = store.apply(batch.records, events, batch.origins)
+        self.recorder.history.clock.observe(batch.origins)
         control_records = revisions.apply(own_records, batch.position, self.completeness.last_headers)
         self.parts.superseded_records.apply(own_records, control_records)
         changes = batch.records

@@ -22,6 +22,7 @@ from sharedlogkv_replica.aio.long_work import WorkQueue
 from sharedlogkv_replica.core.changes.deletions import Deletions
 from sharedlogkv_replica.core.changes.history import History, MergedRevisions
 from sharedlogkv_replica.core.changes.history_check import HistoryCheck
+from sharedlogkv_replica.core.changes.log_clock import LogClock
 from sharedlogkv_replica.core.changes.past_view import PastViews
 from sharedlogkv_replica.core.control_records import (
     BATCH_HEADER_KEY,
@@ -224,7 +225,7 @@ class HistoryRecorder:
         self._garbage.add([self.history.restart(Revision(0))])
         self.past_views.clear()
         self.history.hidden_by_foreign.clear()
-        self.history.deletions = Deletions()
+        self.history.deletions, self.history.clock = Deletions(), LogClock()
         self.watches.map_lost()
         self._may_lack_records = self._awaits_header = self._needs_check = False
         self._store_id = self._check = None
