@@ -8,6 +8,7 @@ from collections.abc import Callable
 from random import Random
 from unittest.mock import patch
 
+import msgspec
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -18,7 +19,7 @@ from sharedlogkv_replica.core.changes.history import DEFAULT_LIMIT_BYTES, Histor
 from sharedlogkv_replica.core.changes.history_check import HistoryCheck
 from sharedlogkv_replica.core.changes.past_view import PastViews
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
-from sharedlogkv_replica.core.packed_origins import NO_PACKED_ORIGIN
+from sharedlogkv_replica.core.packed_origins import NO_PACKED_ORIGIN, pack_origin
 from sharedlogkv_replica.core.records import Offset, Origin, Revision
 from sharedlogkv_replica.core.revisions import RevisionTracker, build_rev, revision_of
 from sharedlogkv_replica.core.snapshot.history import HistorySink, HistorySource
@@ -130,6 +131,24 @@ def test_a_receiver_with_a_smaller_limit_keeps_the_newest_transactions(seed: int
         each for each in donor.events if revision_of_event(each) > receiver.history.oldest_revision
     ]
     assert not receiver.check()
+
+
+def test_the_receiver_knows_the_moments_that_the_clock_has_passed_twice() -> None:
+    donor = Replica(4)
+    donor.write(Random(1), 10)
+    donor.history.clock.observe([Origin("", time_ms, time_ms) for time_ms in (5, 60, 10, 70)])
+    clock = donor.donate().history.clock
+    assert (clock.history_begins_ms, clock.falls, clock.last_ms) == (5, [(10, 60)], 70)
+
+
+def test_the_receiver_trusts_no_moment_among_the_events_of_a_donor_that_sends_no_clock() -> None:
+    donor = Replica(4)
+    donor.history.add([(b"key", b"1", None, None, pack_origin(Origin("", 50, 50)))], Revision(1))
+    (head, *parts), (receiver, sink) = donor.send(), donor.copy_map(donor.history.limit_bytes)
+    for part in (msgspec.msgpack.encode(msgspec.msgpack.decode(head)[:-1]), *parts):
+        sink.add(part)
+    sink.finish()
+    assert [receiver.history.clock.is_passed_twice(time_ms) for time_ms in (1, 49, 50)] == [True, True, False]
 
 
 def test_a_source_counts_the_chunks_that_only_it_keeps() -> None:

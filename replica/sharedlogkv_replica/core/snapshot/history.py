@@ -23,7 +23,8 @@ import msgspec
 from sharedlogkv_replica.core.changes.deletions import KnownDeletions
 from sharedlogkv_replica.core.changes.event_list import Chunk, FlatChunk
 from sharedlogkv_replica.core.changes.history import History, MergedRevisions, is_undo_only
-from sharedlogkv_replica.core.packed_origins import is_packed_origin
+from sharedlogkv_replica.core.changes.log_clock import LogClock
+from sharedlogkv_replica.core.packed_origins import is_packed_origin, time_of
 from sharedlogkv_replica.core.records import Position, Revision
 from sharedlogkv_replica.core.revisions import RevisionTracker, is_rev
 from sharedlogkv_replica.core.snapshot.layout import PART_BYTES
@@ -41,7 +42,10 @@ _Revision: TypeAlias = Annotated[Revision, _RANGE]
 
 
 class _Head(msgspec.Struct, array_like=True):
-    """Everything but the events. `History` and `Deletions` describe the fields."""
+    """Everything but the events. `History`, `Deletions` and `LogClock` describe the fields.
+
+    Release 0.4.0 sends no `clock`, and ignores it.
+    """
 
     chunk_events: int
     first_event: _Number
@@ -55,6 +59,7 @@ class _Head(msgspec.Struct, array_like=True):
     known_after: _Revision
     replaced_through: _Revision
     intact_from: Annotated[Position, _RANGE]
+    clock: tuple[_Number, _Number, list[tuple[_Number, _Number]]] | None = None
 
 
 class _ChunkItem(msgspec.Struct, array_like=True, gc=False):
@@ -160,6 +165,7 @@ def _build_head(history: History) -> _Head:
         known_after=known.known_after,
         replaced_through=known.replaced_through,
         intact_from=known.intact_from,
+        clock=(history.clock.last_ms, history.clock.history_begins_ms, list(history.clock.falls)),
     )
 
 
@@ -252,6 +258,11 @@ class HistorySink:
         history.previous_unreliable_through = head.previous_unreliable_through
         history.has_every_change = history.has_every_change and head.has_every_change
         history.merged.extend(itertools.starmap(MergedRevisions, head.merged))
+        if head.clock is not None:
+            history.clock = LogClock(*head.clock)
+        elif len(history.events):  # the donor's events may have any order in time
+            newest_ms = time_of(history.events.get(history.events.end - 1)[4])
+            history.clock = LogClock(newest_ms, falls=[(0, newest_ms)])
         history.hidden_by_foreign.clear()
         history.hidden_by_foreign.update(head.hidden_by_foreign)
         history.deletions.adopt(
