@@ -191,6 +191,15 @@ groups:
         annotations:
           summary: Replica {{ $labels.namespace }}/{{ $labels.pod }} remembers less than 10 minutes of changes.
           runbook_url: docs/operations.md#sharedlogkvhistoryshort
+      # Each replica renews its estimate once an hour, so two estimates must agree.
+      - alert: SharedLogKVColdStartSlow
+        expr: slkv_replica_cold_start_estimate_seconds > 300
+        for: 90m
+        labels:
+          severity: warning
+        annotations:
+          summary: Replica {{ $labels.namespace }}/{{ $labels.pod }} would need over 5 minutes to start without peers.
+          runbook_url: docs/operations.md#sharedlogkvcoldstartslow
       - alert: SharedLogKVCertificateExpiring
         expr: |
           min by (namespace, pod) (

@@ -33,6 +33,7 @@ from sharedlogkv_replica.errors import (
 )
 from sharedlogkv_replica.log.base import LogDescription, SharedLog
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
+from sharedlogkv_replica.replication.follow.cold_start import ColdStartEstimate
 from sharedlogkv_replica.replication.follow.displaced_keys import keep_looking_up
 from sharedlogkv_replica.replication.follow.follower import Follower
 from sharedlogkv_replica.replication.follow.load_shedding import LoadShedder
@@ -130,6 +131,7 @@ class Replica:
             lag_seconds=lambda: self.follower.lag_seconds(clock.unix_ms()),
         )
         self.take_over = TakeOver(self.follower, self.write_mode, require_ready=self.require_ready)
+        self.cold_start = ColdStartEstimate(log, self.state, lambda: self.log_monitor.beginning)
         self.load_shedder = LoadShedder(self.follower, limit_seconds=settings.shed_at_lag_seconds)
 
         self.write_path = path = build_write_path(settings, log, self.follower, self.window, self.donor)
@@ -268,6 +270,7 @@ class Replica:
             tasks.create_task(self.keep_map(), name="map")
             tasks.create_task(self.log_monitor.run(), name="log-monitor")
             tasks.create_task(self.load_shedder.run(), name="load-shedder")
+            tasks.create_task(self.cold_start.run(), name="cold-start-estimate")
             tasks.create_task(recount_regularly(self.state), name="recounter")
             if self.publisher is not None:
                 tasks.create_task(self.publisher.run(), name="publisher")

@@ -311,6 +311,26 @@ tests:
               runbook_url: docs/operations.md#sharedlogkvhistoryshort
     promql_expr_test: *alone
 
+  - name: SharedLogKVColdStartSlow fires for a lasting estimate of over 5 minutes, but not for a single one
+    interval: 1m
+    input_series:
+      - *active
+      - series: slkv_replica_cold_start_estimate_seconds{namespace="shop", pod="slow"}
+        values: 301x120
+      - series: slkv_replica_cold_start_estimate_seconds{namespace="shop", pod="quick"}
+        values: 300x120
+      - series: slkv_replica_cold_start_estimate_seconds{namespace="shop", pod="compacted-since"}
+        values: 900x60 20x59
+    alert_rule_test:
+      - {alertname: SharedLogKVColdStartSlow, eval_time: 89m, exp_alerts: []}
+      - alertname: SharedLogKVColdStartSlow
+        eval_time: 90m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: shop, pod: slow}
+            exp_annotations:
+              summary: Replica shop/slow would need over 5 minutes to start without peers.
+              runbook_url: docs/operations.md#sharedlogkvcoldstartslow
+
   - name: SharedLogKVCertificateExpiring fires in time, and alone
     interval: 1m
     input_series:

@@ -24,6 +24,7 @@ class Replay:
         records: number of records that the replay has applied.
         position: position of the map.
         revision: revision of the map.
+        is_among_gaps: True if compaction has removed most of the last batch's offsets.
     """
 
     target: Position
@@ -32,6 +33,21 @@ class Replay:
     records: int = 0
     position: Position = START
     revision: int = 0
+    is_among_gaps: bool = False
+
+    @property
+    def ratio(self) -> float:
+        """The share of the records that is done, if each remaining offset has one. So it never claims too much.
+
+        The share of the offsets would mislead: compaction leaves few records in the old ones, which are most.
+        """
+        remaining = self.target - self.position
+        return self.records / (self.records + remaining) if remaining > 0 else 1.0
+
+    def advance(self, records: int, position: Position, revision: int) -> None:
+        """Note that a batch with this many records has brought the map to `position` and `revision`."""
+        self.is_among_gaps = 2 * records < position - self.position
+        self.records, self.position, self.revision = self.records + records, position, revision
 
     def elapsed(self, now: float) -> float:
         """Return the duration of the replay until `now` (monotonic clock, seconds), or until its end."""
@@ -43,12 +59,12 @@ class Replay:
         return self.records / elapsed if elapsed > 0 else 0.0
 
     def remaining_seconds(self, now: float) -> float | None:
-        """Estimate the remaining time from the share of offsets that is done. None before the first batch."""
+        """Estimate the remaining time from `ratio`. None before the first record, and among gaps."""
         if self.position >= self.target:
             return 0.0
-        if self.position == START:
+        if not self.records or self.is_among_gaps:
             return None
-        return self.elapsed(now) * (self.target - self.position) / self.position
+        return self.elapsed(now) * (self.target - self.position) / self.records
 
     def describe(self, now: float) -> dict[str, object]:
         """Return the progress as fields of a log message."""

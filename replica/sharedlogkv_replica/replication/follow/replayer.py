@@ -149,10 +149,9 @@ class Replayer:
         self._state.store.sums_load |= batch.position > replay.target - SUMMED_OFFSETS
         if batch.position > self._state.position:
             self._state.apply(batch.split(self._state.position)[1])
-        replay.records += len(batch.records)
-        replay.position, replay.revision = self._state.position, self._state.parts.revisions.revision
-        if self._start.phase is Phase.REPLAYING:
-            self._start.ratio = replay.position / max(1, replay.position, replay.target)
+        replay.advance(len(batch.records), self._state.position, self._state.parts.revisions.revision)
+        if self._start.phase is not Phase.DONE:
+            self._start.ratio = replay.ratio
         if not self._memory.has_room_for_history(self._state.recorder.history.limit_bytes):
             self._state.recorder.restart(self._state.parts.revisions.revision)
         if self._gate.has_had_map:
