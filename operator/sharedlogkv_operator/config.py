@@ -174,7 +174,7 @@ class Config:
     upgrade_timeout_seconds: float | None = declare(
         "",
         _optional(_duration(0, 86400)),
-        "Time in which a store's first new pod must be ready, or the upgrade halts. 0: it never halts.",
+        "Time in which a store's first new pod must be ready or advance, or the upgrade halts. 0: it never halts.",
         default_meaning=str(TIMEOUT_SECONDS),
     )
     upgrade_max_wave_size: int | None = declare(

@@ -33,6 +33,7 @@ from sharedlogkv_operator.core.model.pods import view_pods
 from sharedlogkv_operator.core.model.resource import PartialResource, Resource, parse_partial_resource
 from sharedlogkv_operator.core.upgrade.fleet import Fleet, Need
 from sharedlogkv_operator.core.upgrade.line import WaitingLine
+from sharedlogkv_operator.core.upgrade.loading import Loading, has_running_start
 from sharedlogkv_operator.core.upgrade.store_view import HALTED, StoreView, view_store
 from sharedlogkv_operator.core.upgrade.trial import TrialState
 from sharedlogkv_operator.reconcile.schedule import SOON_SECONDS
@@ -72,6 +73,7 @@ class UpgradeGate:
         self._is_listed = False
         self._unknown_until: datetime | None = None
         self._read_at: dict[str, datetime] = {}
+        self._loading: dict[str, Loading] = {}  # of each store on trial
         self._told_to_wait: dict[str, bool] = {}  # `gets_new_pods` of each store that its running pass left waiting
 
     async def observe(self, resource: Resource) -> None:
@@ -137,6 +139,8 @@ class UpgradeGate:
 
     async def add_halt(self, resource: PartialResource, outcome: Outcome) -> Outcome:
         """Set or clear the condition `UpgradeHalted`. It stays as it is while the stores can't be read."""
+        if outcome.replicas is not None and (loading := self._loading.get(resource.identity.key)):
+            loading.observe(outcome.replicas, self._now())
         try:
             return replace(outcome, notices={**outcome.notices, HALTED: await self.find_halt(resource)})
         except KubeFailure:
@@ -182,6 +186,7 @@ class UpgradeGate:
         """Drop a store that no longer exists."""
         self._fleet.remove(f"{namespace}/{name}")
         self._read_at.pop(f"{namespace}/{name}", None)
+        self._loading.pop(f"{namespace}/{name}", None)
 
     async def _decide(self, resource: Resource, deployment: Child, *, is_able: bool) -> Permit:
         """Return the permit, and note the store's need."""
@@ -255,7 +260,14 @@ class UpgradeGate:
                 view_pods(listed, deployment_name=identity.name),
                 conditions or parse_conditions(resource.raw),
             )
-            view = view_store(resource, conditions, deployment, pods, pace=self._pace, now=now)
+            # A restarted operator has seen no progress yet. It trusts a running start, unless the upgrade has halted.
+            is_trusted = has_running_start(resource.raw) and HALTED not in conditions
+            loading = self._loading.pop(identity.key, None) or Loading(now if is_trusted else None)
+            if read_label(deployment, TRIAL_LABEL) is not None:
+                self._loading[identity.key] = loading
+            view = view_store(
+                resource, conditions, deployment, pods, pace=self._pace, now=now, advanced_at=loading.advanced_at
+            )
         self._read_at[identity.key] = now
         self._fleet.put(identity.key, view)
         return view

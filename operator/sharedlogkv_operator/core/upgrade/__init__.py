@@ -4,6 +4,7 @@
 |---|---|
 | `core.children.upgrade` | tells an upgrade from a change of the spec, and keeps the state in the Deployment's labels |
 | `core.upgrade.trial` | judges the *trial* of one store: the rollout in its turn, and the soak time after it |
+| `core.upgrade.loading` | notices that a new replica advances in loading its map |
 | `core.upgrade.store_view` | sums up one store for the decisions about all stores |
 | `core.upgrade.fleet` | decides which stores are next, and whether the upgrade is halted |
 | `core.upgrade.groups` | indexes the stores for these decisions |

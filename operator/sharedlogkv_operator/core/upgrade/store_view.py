@@ -74,13 +74,14 @@ def view_store(
     *,
     pace: Pace,
     now: datetime,
+    advanced_at: datetime | None = None,
 ) -> StoreView:
     """Return the view of a store that has a Deployment. `conditions` may be newer than `resource.status`."""
     spec = get_object(resource.raw, "spec")
     label = (read_label(resource.raw, constants.CANARY_LABEL) or "").lower()
     canary = next((each for each in Canary if each.value == label), None)
     circumstances = _find_circumstances(
-        resource, conditions, is_deployment_paused=view_deployment(deployment).is_paused
+        resource, conditions, advanced_at, is_deployment_paused=view_deployment(deployment).is_paused
     )
     trial = judge_trial(deployment, pods, circumstances, pace=pace, now=now)
     if canary is Canary.IGNORED and trial.state is TrialState.FAILED:
@@ -99,7 +100,11 @@ def view_store(
 
 
 def _find_circumstances(
-    resource: PartialResource, conditions: Mapping[str, Condition], *, is_deployment_paused: bool
+    resource: PartialResource,
+    conditions: Mapping[str, Condition],
+    advanced_at: datetime | None,
+    *,
+    is_deployment_paused: bool,
 ) -> Circumstances:
     true = {type_: each for type_, each in conditions.items() if each.status is ConditionStatus.TRUE}
     has_own_problem = (
@@ -112,7 +117,7 @@ def _find_circumstances(
     available = conditions.get("Available")
     outage = available.message if available is not None and available.reason in OUTAGES else ""
     has_own_volumes = bool(get_object(resource.raw, "spec", "podTemplate").get("volumes"))
-    return Circumstances(has_own_problem, outage, has_own_volumes)
+    return Circumstances(has_own_problem, outage, has_own_volumes, advanced_at)
 
 
 def _judge_health(deployment: JsonObject, circumstances: Circumstances) -> Health:

@@ -4,7 +4,7 @@
 |---|---|
 | A new pod can't pull its image, crashes, or is refused by admission control. | `FAILED` |
 | The rollout is complete, and the store serves. | `PASSED` after the soak time |
-| The timeout has not passed. | `RUNNING` |
+| The timeout has not passed since the trial began, or since a new replica's start last advanced. | `RUNNING` |
 | The store has a problem of its own, such as no node, no quota or no Kafka. | `INCONCLUSIVE` after the soak time |
 | The rollout is only slow: a new pod is ready, and the store serves. | `INCONCLUSIVE` after the soak time |
 | Otherwise. | `FAILED` |
@@ -63,11 +63,13 @@ class Circumstances:
         has_own_problem: the store has a problem that no image causes, or is paused.
         outage: the message of an outage that an image may cause although its pods are ready; otherwise empty.
         has_own_volumes: the spec adds volumes. A pod that can't mount a volume shows no problem, and never starts.
+        advanced_at: see `Loading`.
     """
 
     has_own_problem: bool
     outage: str
     has_own_volumes: bool
+    advanced_at: datetime | None
 
 
 def judge_trial(
@@ -81,7 +83,7 @@ def judge_trial(
     started = read_start_time(deployment)
     if started is None or read_label(deployment, TRIAL_LABEL) is None:
         return Trial(TrialState.NONE)
-    progress, deadline = view_deployment(deployment), started + pace.timeout
+    progress, deadline = view_deployment(deployment), max(started, circumstances.advanced_at or started) + pace.timeout
     new_pods = [pod for pod in pods if (pod.created or started) >= started]
     is_complete = is_rolled_out(deployment) and not circumstances.outage
     if not pace.timeout:
