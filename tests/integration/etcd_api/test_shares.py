@@ -14,6 +14,7 @@ from tests.support.replica.access import bearer, build_policy, build_user, token
 from tests.support.replica.accounts import add_tenant, authenticate, enable_auth
 from tests.support.replica.etcd import connect, refused, serving_etcd
 from tests.support.replica.http import request
+from tests.support.replica.past import ignore_memory
 
 pytestmark = pytest.mark.asyncio
 
@@ -86,7 +87,7 @@ async def test_a_user_whose_calls_stay_open_leaves_room_for_others(store):
     await eventually(lambda: calls.total == 0)
 
 
-async def test_a_user_who_scans_the_past_leaves_a_scan_to_another_user_and_one_to_admins(store):
+async def test_a_user_who_scans_the_past_leaves_a_scan_to_another_user_and_one_to_admins(store, monkeypatch):
     async def stall():
         await asyncio.Event().wait()
 
@@ -94,6 +95,7 @@ async def test_a_user_who_scans_the_past_leaves_a_scan_to_another_user_and_one_t
         client = await store.connect()
         await client.send(request("GET", f"/v1/past?at=1&prefix={user}/", authorization=bearer(user)))
 
+    ignore_memory(monkeypatch)
     store.replica.log.beginning, scans = stall, store.rules.past.scans
     for count, user in enumerate(("flood", "flood", "quiet", "admin"), start=1):
         await scan(user)
