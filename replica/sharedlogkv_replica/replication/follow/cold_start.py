@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import Final
 
 from sharedlogkv_replica.aio import long_work
+from sharedlogkv_replica.core.control_records import BATCH_HEADER_KEY
 from sharedlogkv_replica.core.records import Position
 from sharedlogkv_replica.errors import ReplicaError
 from sharedlogkv_replica.log.base import SharedLog
@@ -17,9 +18,10 @@ from sharedlogkv_replica.replication.state.applied_state import AppliedState
 
 FIRST_PAUSE_SECONDS: Final = 600.0
 PAUSE_SECONDS: Final = 3600.0
-RECORD_SECONDS: Final = 12e-6
+RECORD_SECONDS: Final = 3e-6
+HEADER_SECONDS: Final = 17e-6
 BYTE_SECONDS: Final = 4e-9
-"""The costs of a replay by the compiled replica. A lone write has two records, with its batch header."""
+"""The costs of a replay by the compiled replica. A batch header costs extra, so a lone write takes about 24 µs."""
 STRETCH_PARTS: Final = 4
 """A sample stands for one of so many parts of the remaining offsets. So most samples are of the young, dense end."""
 
@@ -33,7 +35,8 @@ async def estimate_replay_seconds(log: SharedLog, start: Position, end: Position
                 break
         await long_work.take_turn()
         size_bytes = sum(len(value or b"") for _, _, value, _ in batch.records)
-        cost_seconds = len(batch.records) * RECORD_SECONDS + size_bytes * BYTE_SECONDS
+        headers = sum(key == BATCH_HEADER_KEY for _, key, _, _ in batch.records)
+        cost_seconds = len(batch.records) * RECORD_SECONDS + headers * HEADER_SECONDS + size_bytes * BYTE_SECONDS
         offsets = max(1, batch.position - position)
         stretch = max(offsets, (end - position) // STRETCH_PARTS)
         seconds += cost_seconds * stretch / offsets
