@@ -25,7 +25,7 @@ from sharedlogkv_replica.errors import BadSnapshot
 LAYOUT_VERSION: Final = 2
 """A replica loads only snapshots of its own version, and otherwise replays the log. Raise the version
 
-- when the bytes of a section change;
+- when the bytes of a section change, except for an optional last field, which earlier releases ignore;
 - with each fix of how records are applied. Otherwise new replicas would inherit the wrong state from the old ones.
 
 A new kind of record with a reserved key needs no new version (`reserved_records.py`).
