@@ -131,7 +131,7 @@ class Replica:
             lag_seconds=lambda: self.follower.lag_seconds(clock.unix_ms()),
         )
         self.take_over = TakeOver(self.follower, self.write_mode, require_ready=self.require_ready)
-        self.cold_start = ColdStartEstimate(log, self.state, lambda: self.log_monitor.beginning)
+        self.cold_start = ColdStartEstimate(log, self.state, self._find_cold_start)
         self.load_shedder = LoadShedder(self.follower, limit_seconds=settings.shed_at_lag_seconds)
 
         self.write_path = path = build_write_path(settings, log, self.follower, self.window, self.donor)
@@ -146,6 +146,12 @@ class Replica:
             self.name, log, self.follower, log_monitor=self.log_monitor, committer=path.barrier_committer
         )
         self.publisher = self._build_publisher()
+
+    def _find_cold_start(self) -> Position:
+        """Return the position from which a start without peers would read the log."""
+        peer_start = self._settings.peer_start
+        snapshot_offset = self.state.parts.snapshot_note.offset if peer_start and peer_start.asks_log else 0
+        return Position(max(self.log_monitor.beginning, snapshot_offset))
 
     def _build_publisher(self) -> Publisher | None:
         pace, mode = self._settings.snapshot_pace, self.leader_mode

@@ -6,11 +6,14 @@ import json
 
 from sharedlogkv_replica.core.keys import SNAPSHOT_PREFIX
 from sharedlogkv_replica.core.records import Entry, entry_bound_bytes
+from sharedlogkv_replica.core.times import format_time
+from sharedlogkv_replica.replication.follow.cold_start import FIRST_PAUSE_SECONDS
 from sharedlogkv_replica.replication.start import exchange
 from sharedlogkv_replica.replication.start.publisher import SnapshotPace
 from tests.integration.http.watch_stream import changes_of, open_watch
 from tests.simulation.scenarios.scenario import find_roles, scenario
 from tests.simulation.scenarios.test_encryption import give_keys
+from tests.simulation.scenarios.test_forged_records import read_answer
 from tests.simulation.scenarios.test_last_copy import get, post, put
 
 EAGER = SnapshotPace(min_changes=150, data_bytes=2000, size_factor=1000)
@@ -299,3 +302,30 @@ async def test_a_snapshot_serves_although_compaction_has_thinned_out_the_tail(st
     store.broker.compact_below(end)
     cold = await start_cold(store)
     assert (bool(cold.logged(LOADED)), await get(cold), await cold.warnings()) == (True, "c", [])
+
+
+@story
+async def test_a_moment_before_the_snapshots_events_is_not_answered_from_memory(store):
+    (leader,), _ = await start_old_store(store, 1)
+    store.broker.compaction_lag_seconds = 3600
+    moment = format_time(store.broker.appended_ms)
+    await asyncio.sleep(1)
+    await put(leader, "lock", "bob")
+    await churn(leader, 5000, value="v" * 100)
+    await write_snapshot(store, leader)
+    cold = await start_cold(store)
+    assert cold.app.replica.history.oldest_revision > 10
+    assert [item["value"] for item in await read_answer(cold, f"/v1/past?at={moment}&prefix=lock")] == ["ada"]
+
+
+@story
+async def test_the_estimate_of_a_cold_start_begins_at_the_snapshot(store):
+    (leader,), _ = await start_old_store(store, 1)
+    await churn(leader, 10_000)
+    await write_snapshot(store, leader)
+    replaying = store.add_replica()
+    replaying.options["start-from"] = "log"
+    replaying.start()
+    await asyncio.sleep(FIRST_PAUSE_SECONDS + 10)
+    seconds = [await each.metric("slkv_replica_cold_start_estimate_seconds") for each in (leader, replaying)]
+    assert 0 < seconds[0] < seconds[1] / 2
