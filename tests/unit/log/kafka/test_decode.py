@@ -97,6 +97,13 @@ def test_a_batch_that_expands_much_is_left_to_a_thread_and_comes_in_small_parts(
     assert [[record[2] for record in decoder.take(500).records].count(value) for _ in range(3)] == [2, 2, 1]
 
 
+def test_the_rest_of_a_batch_comes_alone_so_that_a_late_follower_applies_no_whole_fetch_at_once():
+    batches = [build_stored(at, at + 7, [(at + each, b"k", None) for each in range(7)]).data for at in (0, 7, 14)]
+    decoder = Decoder(split_all(b"".join(batches)))
+    assert [decoder.take(5).position for _ in range(6)] == [5, 7, 12, 14, 19, 21]
+    assert decoder.is_done
+
+
 @pytest.mark.parametrize("codec", [ZSTD, 7], ids=["too large", "unknown compression"])
 def test_a_batch_that_cannot_be_decompressed_is_skipped(codec):
     data = codecs.zstd_encode(bytes(ZSTD_LIMIT_BYTES // 100)) * 10_000

@@ -45,7 +45,7 @@ async def test_a_bug_makes_the_log_unavailable(caplog):
     assert caplog.messages == ["reading failed"]
 
 
-@pytest.mark.parametrize(("start", "sizes"), [(0, [2000, 100]), (700, [500, 500, 400])])
+@pytest.mark.parametrize(("start", "sizes"), [(0, [2000, 100]), (700, [500, 200, 500, 200])])
 @in_virtual_time
 async def test_only_a_replay_has_large_batches(start, sizes):
     async with build_cluster(3, 700).read(start) as reading:

@@ -56,11 +56,15 @@ class Decoder:
         self._left_bytes = 0
 
     def take(self, most_records: int) -> Batch:
-        """Return the next records. There may be none although more follow."""
+        """Return the next records. There may be none although more follow.
+
+        The rest of a batch comes alone. A follower holds records back until a result ends with a batch, and then
+        applies them in one step.
+        """
         records: list[LogRecord] = []
         collected = OriginList()
         self._left_records, self._left_bytes, self._timestamp_ms = most_records, BATCH_BYTES, 0
-        opened_batches = 0
+        opened_batches, is_rest = 0, self._records is not None
         while self._left_records > 0 and self._left_bytes > 0 and not (self._failure or self.needs_unpacking):
             if self._records is not None:
                 try:
@@ -72,7 +76,7 @@ class Decoder:
             elif self._index == len(self._split.bounds):
                 self._position, self.is_done = self._split.end, True
                 break
-            elif opened_batches == most_records:
+            elif opened_batches == most_records or (is_rest and records):
                 break
             else:
                 opened_batches += 1
