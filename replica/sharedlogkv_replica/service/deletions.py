@@ -1,5 +1,7 @@
 """Deletes a range of any size. If its deletions exceed one batch of the log, it is deleted in parts, in key order.
 
+Each part is short work (`DELETION_WORK_BYTES`), and other writes run in between.
+
 The previous values may be far larger than a message from the leader. So this replica first reads them from its own map,
 which copies no large value. The leader then returns only the values that have changed since.
 """
@@ -64,7 +66,12 @@ class Deletion:
         self._guard.admit_again(self._call)
         step = self._step
         part = DeleteRange(
-            self._next_key, step.end, step.returns_previous, may_stop=True, known_revision=self._known_revision
+            self._next_key,
+            step.end,
+            step.returns_previous,
+            may_stop=True,
+            known_revision=self._known_revision,
+            is_continued=self._deleted > 0,
         )
         return Branch((), (part,))
 

@@ -58,6 +58,7 @@ from sharedlogkv_replica.core.storage.store import Store, Versioned
 from sharedlogkv_replica.core.writes.account_changes import AccountChange
 from sharedlogkv_replica.core.writes.account_planner import plan_account_change
 from sharedlogkv_replica.core.writes.branch_planner import BranchPlanner
+from sharedlogkv_replica.core.writes.branch_rules import DELETION_WORK_BYTES
 from sharedlogkv_replica.core.writes.branches import Branch, Item, StepResult
 from sharedlogkv_replica.core.writes.draft import Draft
 from sharedlogkv_replica.core.writes.idempotency import COPIED_REQUEST_BYTES
@@ -233,6 +234,8 @@ class BatchPlanner:
         if transaction.auth_revision > 0 or (transaction.auth_revision and self._accounts.is_enabled):
             self._accounts.require_current(transaction.user, transaction.auth_revision)
         if draft.scanned_keys + draft.scanned_changes >= BATCH_SCAN_KEYS:
+            return None
+        if draft.deletion_work_bytes >= DELETION_WORK_BYTES:
             return None
         lock, locks = transaction.lock, self._plan_locks
         if lock is not None and locks is not None:

@@ -17,7 +17,13 @@ from sharedlogkv_replica.core.reads.ranges import KeyView, RangeScan, check_revi
 from sharedlogkv_replica.core.records import LeaseId, Revision
 from sharedlogkv_replica.core.revisions import lease_of
 from sharedlogkv_replica.core.storage.store import Versioned
-from sharedlogkv_replica.core.writes.branch_rules import BRANCH_READ_LIMIT_BYTES, BRANCH_READ_LIMIT_KEYS, is_known
+from sharedlogkv_replica.core.writes.branch_rules import (
+    BRANCH_READ_LIMIT_BYTES,
+    BRANCH_READ_LIMIT_KEYS,
+    DELETION_WORK_BYTES,
+    deletion_work_bytes,
+    is_known,
+)
 from sharedlogkv_replica.core.writes.branches import (
     ONE_KEY,
     Branch,
@@ -35,8 +41,8 @@ from sharedlogkv_replica.core.writes.record_writer import RecordWriter
 from sharedlogkv_replica.core.writes.transactions import Transaction
 from sharedlogkv_replica.errors import HistoryGone, KeyNotFound, RevisionCompacted, TransactionTooLarge
 
-PART_LIMIT_KEYS: Final = 20_000
-"""A deletion that may stop does so after this many keys, even if the batch has room for more. It may return all
+ATOMIC_LIMIT_KEYS: Final = 20_000
+"""A deletion that may stop is atomic if it fits a batch, and has at most this many keys. It may return all
 of them: a result has room for `BRANCH_READ_LIMIT_KEYS` items and as many steps in every release."""
 
 UNDO_LIMIT_EVENTS: Final = 100_000
@@ -157,11 +163,15 @@ class BranchPlanner:
         return DeleteResult(self._revision, len(items), items if delete.returns_previous else [], next_key)
 
     def _find_deletions(self, delete: DeleteRange) -> tuple[list[Item], bytes | None]:
-        """Return the items to delete, and the key at which the deletion stops if it does."""
+        """Return the items to delete, and the key at which the deletion stops if it does.
+
+        Clients rely on one revision for a range that fits a batch. So only a larger range is split by its work.
+        """
         draft, key = self._draft, delete.key
         entries = [(key, draft.get_visible(key))] if delete.end == ONE_KEY else draft.scan_visible(key, delete.end)
         items: list[Item] = []
-        size_bytes, emptied_leases = 0, set[LeaseId]()
+        size_bytes, work_bytes, emptied_leases = 0, 0, set[LeaseId]()
+        part: tuple[list[Item], bytes] | None = None  # the result if the range turns out to be too large
         for key, found in entries:
             self._count_visits(1)
             if found is None:
@@ -169,15 +179,20 @@ class BranchPlanner:
             size_bytes += self._draft.bound_bytes(key, None)
             if delete.may_stop:
                 size_bytes += self._find_lease_end_bytes(found, emptied_leases)
+                work_bytes += deletion_work_bytes(len(found[1]))
             if delete.may_stop and items:
-                if size_bytes > self._writer.free_bytes or len(items) == PART_LIMIT_KEYS:
-                    return items, key
+                if part is None and work_bytes > DELETION_WORK_BYTES:
+                    part = items.copy(), key
+                    if delete.is_continued or draft.count(delete.key, delete.end) > ATOMIC_LIMIT_KEYS:
+                        return part
+                if size_bytes > self._writer.free_bytes:
+                    return part or (items, key)
             elif not delete.may_stop:
                 self._writer.require_fits_empty_batch(size_bytes)
             rev, value = found
             if delete.returns_previous:
                 value = b"" if is_known(rev, delete.known_revision) else value
-                self._count_read(key, value, PART_LIMIT_KEYS if delete.may_stop else BRANCH_READ_LIMIT_KEYS)
+                self._count_read(key, value, ATOMIC_LIMIT_KEYS if delete.may_stop else BRANCH_READ_LIMIT_KEYS)
             items.append((key, rev, value))
         self._count_visits(0)  # even an empty range has looked at all changed keys
         return items, None

@@ -47,6 +47,19 @@ BRANCH_RESULT_LIMIT_BYTES: Final = (
 )
 """Limit of `steps_bound_bytes` for a `Branch` with writes. It has room for one `DeleteResult.next_key`."""
 
+DELETION_WORK_BYTES: Final = 4 << 20
+"""Limit of `deletion_work_bytes` for a part of a deletion. A batch takes no further transaction once it has reached it.
+
+Each replica applies a batch in one turn of its event loop, and a watch sends a part's previous values in one message.
+A transaction is never split, whatever its work is."""
+
+_KEY_WORK_BYTES: Final = 2048  # so a part has at most about 2,000 keys
+
+
+def deletion_work_bytes(value_bytes: int) -> int:
+    """Return the work of deleting a key whose value has this size. The value is hashed, freed, and sent to watches."""
+    return _KEY_WORK_BYTES + value_bytes
+
 
 def request_limit_bytes(value_limit_bytes: int) -> int:
     """Return the size limit of a write through etcd's API. The default limit of values gives etcd's 1.5 MiB."""

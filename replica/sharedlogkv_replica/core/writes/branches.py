@@ -135,9 +135,11 @@ class DeleteRange(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=13
         key: start of the range.
         end: end of the range.
         returns_previous: True to return the deleted items.
-        may_stop: True to delete only the first keys if the deletions exceed one batch of the log.
+        may_stop: True to delete only a part, the first keys, if the deletions exceed one batch of the log.
         known_revision: the sender has read the range at this revision. Returned items that have not changed since have
             an empty value. A leader of an earlier release returns all values, and may also stop for their size.
+        is_continued: True if an earlier part has stopped, so that even a rest that fits a batch may be split. A leader
+            of an earlier release ignores it.
     """
 
     key: bytes
@@ -145,6 +147,7 @@ class DeleteRange(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=13
     returns_previous: bool = False
     may_stop: bool = False
     known_revision: int = 0
+    is_continued: bool = False
 
 
 class Branch(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=10):

@@ -15,6 +15,7 @@ from sharedlogkv_replica.core.records import Entry, LeaseId, Revision, entry_bou
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, REV_LIMIT_BYTES, lease_of, record_bound_bytes
 from sharedlogkv_replica.core.storage.store import Store, Versioned, entry_size, prefix_end
 from sharedlogkv_replica.core.tenants.quotas import LEASE_OVERHEAD_BYTES
+from sharedlogkv_replica.core.writes.branch_rules import deletion_work_bytes
 from sharedlogkv_replica.core.writes.quota_ledger import QuotaLedger
 
 
@@ -31,6 +32,7 @@ class Draft:
         scanned_keys: number of keys of the map that the planning has visited. It never falls. Callers of
             `scan_visible` and `count` add their own visits.
         scanned_changes: number of this batch's changed keys that the planning has visited, including undone ones.
+        deletion_work_bytes: the work of the deleted keys (`branch_rules.py`), including undone ones.
         compact_revision: revision of the last `Compact`; 0 if there was none.
         size_bytes: `Store.size_bytes` after the batch.
         creates_key_or_lease: True if a change since `begin` has created a key or a lease.
@@ -43,7 +45,7 @@ class Draft:
         self.compact_revision = self._compact_revision_at_begin = compact_revision
         self.entries: Final[list[Entry]] = []
         self.entries_bytes = self.logged_bytes = 0
-        self.scanned_keys = self.scanned_changes = 0
+        self.scanned_keys = self.scanned_changes = self.deletion_work_bytes = 0
         self.size_bytes = store.size_bytes
         self.creates_key_or_lease = False
         self.leases_that_lost_keys: Final[list[LeaseId]] = []
@@ -155,6 +157,8 @@ class Draft:
         key, value = entry.key, entry.value
         self._undo_keys.append((key, previous))
         self.creates_key_or_lease = self.creates_key_or_lease or previous is None
+        if value is None and previous is not None:
+            self.deletion_work_bytes += deletion_work_bytes(len(previous[1]))
         self._replace(key, previous, None if value is None else (entry.rev or FOREIGN_REV, value))
         self.append(entry)
 

@@ -59,6 +59,7 @@ from sharedlogkv_replica.core.revisions import FOREIGN_REV, is_rev, join_rev, le
 from sharedlogkv_replica.core.storage.store import Store
 from sharedlogkv_replica.core.writes.account_changes import AccountChange, LoadAccounts
 from sharedlogkv_replica.core.writes.account_planner import plan_account_change
+from sharedlogkv_replica.core.writes.branch_rules import DELETION_WORK_BYTES
 from sharedlogkv_replica.core.writes.draft import Draft
 from sharedlogkv_replica.core.writes.idempotency import decode_request
 from sharedlogkv_replica.core.writes.record_writer import RecordWriter
@@ -193,6 +194,8 @@ class RestorePlanner:
             if self._writer.free_bytes < self._draft.bound_bytes(key, None) + self._record_bytes:
                 break
             self._writer.delete(key)
+            if self._draft.deletion_work_bytes >= DELETION_WORK_BYTES:
+                break
         if not len(self._store):
             for lease_id, _ in itertools.islice(self._store.leases.scan(NO_LEASE), MAX_LOAD_PARTS):
                 if self._writer.free_bytes < _RECORD_BYTES + self._record_bytes:

@@ -14,6 +14,7 @@ from typing import Final, final
 from sharedlogkv_replica.core.revisions import record_bound_bytes
 from sharedlogkv_replica.core.storage.store import Store, prefix_end
 from sharedlogkv_replica.core.tenants.quotas import LEASE_OVERHEAD_BYTES
+from sharedlogkv_replica.core.writes.branch_rules import DELETION_WORK_BYTES, deletion_work_bytes
 from sharedlogkv_replica.core.writes.branches import ONE_KEY, Branch, DeleteRange, Update
 from sharedlogkv_replica.core.writes.transactions import Delete, GrantLease, Put, RevokeLease, Transaction
 
@@ -59,7 +60,7 @@ class WriteCost:
             elif isinstance(each, Delete):
                 size_bytes += self._measure_range(each.key, prefix_end(each.key) if each.is_prefix else ONE_KEY)
             elif isinstance(each, DeleteRange):
-                size_bytes += self._measure_range(each.key, each.end)
+                size_bytes += self._measure_range(each.key, each.end, is_part=each.is_continued)
             elif isinstance(each, RevokeLease):
                 size_bytes += sum([self._measure_key(key) for key in self._store.leases.keys.get(each.lease) or []])
             elif isinstance(each, Branch):
@@ -70,7 +71,7 @@ class WriteCost:
         found = self._store.get(key)
         return EVENT_BYTES + len(key) + (0 if found is None else len(found[1]))
 
-    def _measure_range(self, start: bytes, end: bytes | None) -> int:
+    def _measure_range(self, start: bytes, end: bytes | None, *, is_part: bool = False) -> int:
         if end == ONE_KEY:
             return self._measure_key(start)
         sample = list(itertools.islice(self._store.scan(start, end), max(1, self._sample_keys)))
@@ -78,4 +79,7 @@ class WriteCost:
             return 0
         self._sample_keys -= len(sample)
         count = min(self._store.count(start, end), self._batch_bytes // record_bound_bytes(sample[0][0], None))
+        if is_part:
+            work_bytes = sum([deletion_work_bytes(len(found[1])) for _, found in sample])
+            count = min(count, max(1, DELETION_WORK_BYTES * len(sample) // work_bytes))
         return count * sum([EVENT_BYTES + len(key) + len(found[1]) for key, found in sample]) // len(sample)
