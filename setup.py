@@ -47,6 +47,7 @@ COMPILED = (
     "core/changes/deletions",
     "core/changes/event_list",
     "core/changes/feeds",
+    "core/changes/freed_room",
     "core/changes/history",
     "core/changes/history_check",
     "core/changes/history_index",

@@ -21,6 +21,7 @@ from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.changes import (
     deletions,
     feeds,
+    freed_room,
     history,
     history_check,
     history_index,
@@ -85,9 +86,10 @@ class Replica:
         self.task = asyncio.create_task(replica.keep_map())
 
     def reload_history(self) -> None:
-        """Forget the history, and load it from a snapshot of itself. It must reach as far back as before."""
+        """Forget the history, and load it from a snapshot of itself. Within its limit, it reaches as far back."""
         state, history = self.follower.state, self.history
         reach = history.oldest_revision, history.oldest_exact_revision
+        uses_freed_room = history.size_bytes > history.limit_bytes
         source, sink = HistorySource(history), HistorySink(history, state.store, state.parts.revisions)
         state.recorder.map_lost()
         history.deletions.set_log(compaction_lag_seconds=10.0, tombstone_seconds=self._tombstone_seconds)
@@ -96,7 +98,7 @@ class Replica:
         sink.finish()
         state.recorder.snapshot_loaded(state.ownership.current, is_restoring=False)
         state.recorder.map_complete(state.completeness, has_skipped_records=False)
-        assert (history.oldest_revision, history.oldest_exact_revision) == reach
+        assert uses_freed_room or (history.oldest_revision, history.oldest_exact_revision) == reach
 
     async def stop(self) -> None:
         """End the follower. Raises its exception if it has failed."""
@@ -433,6 +435,7 @@ def check(random: Random, scenario: Scenario) -> None:
     with (
         patch.object(history, "EventList", lambda _: EventList(chunk_events)),
         patch.multiple(feeds, **{name: random.choice(values) for name, values in limits.items()}),
+        patch.object(freed_room, "KEEP_SECONDS", 5.0),  # so it often ends within a run
         patch.object(history_index, "BLOCK_EVENTS", random.choice((1, 3, 1024))),
         patch.object(quiet_ranges, "STEP_KEYS", random.choice((1, 256))),
         patch.object(deletions, "DeletedKeys", functools.partial(DeletedKeys, max_spans=random.choice((1, 2, 512)))),

@@ -7,7 +7,7 @@ never returns a part of the events. tests/models/Watch.tla checks this rule.
 
 | case | the history begins |
 |---|---|
-| It exceeds its size limit. | after the oldest transactions |
+| It exceeds its size limit, and the room that deletions have freed (`freed_room.py`). | after the oldest transactions |
 | A gap in the offsets may hide records (`completeness.py`). | after the gap; with a leader, after the next batch |
 | The store is taken over or restored, or offsets begin to number its changes. | at this revision |
 | The store skips revisions, because the log has lost records. | at the new revision |
@@ -80,7 +80,7 @@ class History:
     """The events of the map, in log order.
 
     Attributes:
-        limit_bytes: limit of `size_bytes`.
+        limit_bytes: limit of `size_bytes`, apart from the exceptions of `trim`.
         has_every_change: False if the topic has a short compaction lag, so that revisions may be merged.
         events: the events. Readers ignore those at or below `oldest_revision`.
         size_bytes: upper bound of the memory that the events take beside the map.
@@ -208,10 +208,10 @@ class History:
                 converted.append((key, rev, value, hidden.pop(key, previous), origin))
         return converted
 
-    def trim(self, kept_after: int = KEEPS_NONE) -> None:
-        """Drop the oldest transactions if the history exceeds its limit, but none after the revision `kept_after`."""
-        while self.size_bytes > self.limit_bytes:
-            cut = self.events.find_cut(self.size_bytes - self.limit_bytes + self.limit_bytes // _TRIM_SHARE)
+    def trim(self, kept_after: int = KEEPS_NONE, *, extra_bytes: int = 0) -> None:
+        """Drop the oldest transactions beyond the limit and `extra_bytes`, but none after the revision `kept_after`."""
+        while (excess_bytes := self.size_bytes - self.limit_bytes - extra_bytes) > 0:
+            cut = self.events.find_cut(excess_bytes + self.limit_bytes // _TRIM_SHARE)
             revision = revision_of_event(self.events.get(cut))
             if revision > kept_after:
                 self.forget_through(Revision(kept_after))

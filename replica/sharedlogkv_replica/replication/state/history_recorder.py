@@ -20,6 +20,7 @@ from typing import Final
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.long_work import WorkQueue
 from sharedlogkv_replica.core.changes.deletions import Deletions
+from sharedlogkv_replica.core.changes.freed_room import FreedRoom
 from sharedlogkv_replica.core.changes.history import History, MergedRevisions
 from sharedlogkv_replica.core.changes.history_check import HistoryCheck
 from sharedlogkv_replica.core.changes.log_clock import LogClock
@@ -49,6 +50,9 @@ logger = logging.getLogger(__name__)
 CHECK_PAUSE_SECONDS: Final = 0.01
 """Pause between two steps of a check, which leaves most of the processor to the clients."""
 
+TRIM_SECONDS: Final = 1.0
+"""Longest time for which a history above its limit overlooks a shortage of memory, if no record arrives."""
+
 
 class HistoryRecorder:
     """Records the events of one map.
@@ -62,6 +66,7 @@ class HistoryRecorder:
     def __init__(self, store: Store, plan: MemoryPlan, budget: MemoryBudget, load: LoadMeter) -> None:
         self._store = store
         self._load = load
+        self._budget = budget
         self._garbage = store.garbage
         self.history = History(plan.history_bytes)
         self.past_views = PastViews(store, self.history)
@@ -74,6 +79,8 @@ class HistoryRecorder:
         self._needs_check = False
         self._check: HistoryCheck | None = None
         self._work = WorkQueue()
+        self._freed: FreedRoom | None = None  # None until the map is complete
+        self._is_trim_scheduled = False
 
     def note_gap_and_find_restart(
         self, batch: Batch, position: Position, completeness: Completeness, *, may_merge: bool
@@ -131,11 +138,25 @@ class HistoryRecorder:
         self._trim()
 
     def _trim(self) -> None:
-        history = self.history
-        if history.size_bytes > history.limit_bytes:
-            history.trim(self.watches.find_kept_after())
+        """Trim the history. In a shortage it gets no freed room, because a deletion may be meant to end it."""
+        history, freed, now = self.history, self._freed, clock.monotonic()
+        freed_bytes = 0 if freed is None else freed.measure(self._store.size_bytes, now)
+        extra_bytes = 0 if self._budget.shortage else freed_bytes
+        if history.size_bytes > history.limit_bytes + extra_bytes:
+            history.trim(self.watches.find_kept_after(), extra_bytes=extra_bytes)
             self.past_views.forget_unreachable()
             self.watches.history_trimmed()
+        if freed is not None and extra_bytes and history.size_bytes > history.limit_bytes:
+            self._schedule_trim(min(freed.shrinks_at - now, TRIM_SECONDS))
+
+    def _schedule_trim(self, delay_seconds: float) -> None:
+        if not self._is_trim_scheduled:
+            self._is_trim_scheduled = True
+            asyncio.get_running_loop().call_later(delay_seconds, self._run_scheduled_trim)
+
+    def _run_scheduled_trim(self) -> None:
+        self._is_trim_scheduled = False
+        self._trim()
 
     def _apply_control(
         self, control: Sequence[tuple[Offset, ControlRecord]], revisions: RevisionTracker, header_revision: Revision
@@ -190,6 +211,8 @@ class HistoryRecorder:
     def map_complete(self, completeness: Completeness, *, has_skipped_records: bool) -> None:
         """Note that the map lacks no record any more, except for skipped ones."""
         self._may_lack_records = self._awaits_header = False
+        if self._freed is None:
+            self._freed = FreedRoom(self._store.size_bytes)
         self.history.deletions.map_complete(
             self.history.revision,
             intact_from=completeness.intact_from,
@@ -228,4 +251,4 @@ class HistoryRecorder:
         self.history.deletions, self.history.clock = Deletions(), LogClock()
         self.watches.map_lost()
         self._may_lack_records = self._awaits_header = self._needs_check = False
-        self._store_id = self._check = None
+        self._store_id = self._check = self._freed = None

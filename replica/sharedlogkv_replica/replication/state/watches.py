@@ -3,8 +3,8 @@
 Each tenant has its own rounds (`watch_rounds.py`). Watches of the same ranges share a feed, which stays with the tenant
 that has opened it.
 
-One batch can exceed the whole history, for example with the deletion of large values. So the history keeps a tenant's
-new events until its round has offered them, and no flood of another tenant ends a watch that is up to date.
+One batch can exceed the whole history, for example if it replaces large values. So the history keeps a tenant's new
+events until its round has offered them, and no flood of another tenant ends a watch that is up to date.
 """
 
 from collections.abc import Callable

@@ -7,11 +7,13 @@ import pytest
 
 from sharedlogkv_replica.core.access.authorization import KeyRange
 from sharedlogkv_replica.core.changes.feeds import MAX_INDEX_ENTRIES, Watch
+from sharedlogkv_replica.core.changes.freed_room import KEEP_SECONDS
 from sharedlogkv_replica.core.changes.history import History
-from sharedlogkv_replica.core.health.memory_budget import MemoryBudget, plan_memory
+from sharedlogkv_replica.core.health.memory_budget import MemoryBudget, Shortage, plan_memory
 from sharedlogkv_replica.core.records import Entry, Offset, Revision
 from sharedlogkv_replica.core.storage.store import Event, Store
 from sharedlogkv_replica.core.writes.transactions import Put, Transaction
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import HistoryGone, NotReady, Overloaded
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.replication.state.watches import Watches
@@ -157,17 +159,38 @@ def test_a_tenants_current_watch_survives_a_batch_that_exceeds_the_whole_history
     async def main() -> None:
         async with owned_replica(MemoryBroker(), "prod") as replica:
             watches, history, seen = replica.watches, replica.history, []
-            history.limit_bytes = 50_000
+            history.limit_bytes, flood = 50_000, put(b"flood", bytes(100_000))
 
             def read() -> None:
                 seen.extend(changes.revision for changes in watches.read(watch))
 
             watch = watches.open(((b"a", b"b"),), after=replica.revision, with_previous=True, on_ready=read, tenant="a")
             for _ in range(3):
-                await replica.write(put(b"flood", bytes(100_000)))
-                result, _ = await asyncio.gather(replica.write(put(b"a", b"")), replica.write(delete(b"flood")))
+                await replica.write(flood)
+                result, _ = await asyncio.gather(replica.write(put(b"a", b"")), replica.write(flood))
                 await eventually(lambda: history.size_bytes <= history.limit_bytes)
                 assert seen.pop() == result.revision < history.oldest_revision
+
+    virtual_time.run(main())
+
+
+@pytest.mark.parametrize("write_mode", [WriteMode.LEADER, WriteMode.LEADERLESS])
+@pytest.mark.parametrize("ended_by", ["time", "shortage", "new keys"])
+def test_deleted_values_stay_in_the_history_until_their_memory_is_needed(ended_by: str, write_mode: WriteMode) -> None:
+    async def main() -> None:
+        async with owned_replica(MemoryBroker(), "prod", write_mode=write_mode) as replica:
+            history = replica.history
+            history.limit_bytes = 50_000
+            written = await replica.write(put(b"old", bytes(100_000)))
+            await replica.write(delete(b"old"))
+            await asyncio.sleep(KEEP_SECONDS - 5)
+            assert history.oldest_revision <= written.revision
+            if ended_by == "shortage":
+                replica.budget.shortage = Shortage.MILD
+            elif ended_by == "new keys":
+                await replica.write(put(b"new", bytes(100_000)))
+            await asyncio.sleep(6 if ended_by == "time" else 2)
+            assert history.size_bytes <= history.limit_bytes
 
     virtual_time.run(main())
 
