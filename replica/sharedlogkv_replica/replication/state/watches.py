@@ -3,8 +3,8 @@
 Each tenant has its own rounds (`watch_rounds.py`). Watches of the same ranges share a feed, which stays with the tenant
 that has opened it.
 
-One batch can exceed the whole history, for example if it replaces large values. So the history keeps a tenant's new
-events until its round has offered them, and no flood of another tenant ends a watch that is up to date.
+One batch can exceed the whole history, for example if it replaces large values. So the history keeps new events until
+the rounds have offered them, and no single batch ends a watch that is up to date.
 """
 
 from collections.abc import Callable
@@ -31,7 +31,7 @@ class Watches:
             two measurements. Other limits bound the watches of one range.
 
     Attributes:
-        on_round_end: called after each round of a tenant.
+        on_round_end: called after each round.
     """
 
     def __init__(self, store: Store, history: History, budget: MemoryBudget, *, max_ranges: int) -> None:
@@ -41,7 +41,7 @@ class Watches:
         self._quiet = QuietRanges(store, history, self._feeds.history_index)
         self._watches: set[Watch] = set()
         self._divided_ranges = Pool("watched ranges", lambda: max_ranges)
-        self._common_rounds = Rounds(NO_TENANT, _do_nothing)
+        self._common_rounds = Rounds(NO_TENANT, self._note_round_end)
         self._tenant_rounds: dict[str, Rounds] = {}
         self._feed_rounds: dict[Feed, Rounds] = {}  # of the tenants' feeds
         self._users: dict[Watch, str] = {}  # see `set_user`
@@ -93,7 +93,7 @@ class Watches:
         self._divided_ranges.add(tenant, divided)
         rounds = self._tenant_rounds.get(tenant)
         if rounds is None:
-            rounds = self._tenant_rounds[tenant] = Rounds(tenant, self.on_round_end)
+            rounds = self._tenant_rounds[tenant] = Rounds(tenant, self._note_round_end)
         rounds.feed_count += 1
         self._feed_rounds[feed] = rounds
 
@@ -180,6 +180,9 @@ class Watches:
         for tenant in sorted(by_tenant):  # the order of a set differs from run to run
             self._tenant_rounds.get(tenant, self._common_rounds).wake_feeds(by_tenant[tenant], after)
 
+    def _note_round_end(self) -> None:
+        self.on_round_end()
+
     # --- for the follower ---
 
     def add(self, events: list[Event]) -> None:
@@ -189,7 +192,7 @@ class Watches:
 
     def find_kept_after(self) -> int:
         """Return the argument of `History.trim`. It rises with `on_round_end`."""
-        return min([KEEPS_NONE, *[rounds.kept_after for rounds in self._tenant_rounds.values()]])
+        return min([self._common_rounds.kept_after, *[rounds.kept_after for rounds in self._tenant_rounds.values()]])
 
     def history_trimmed(self) -> None:
         """Note that the history has dropped its oldest events for lack of room."""

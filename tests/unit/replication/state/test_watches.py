@@ -155,7 +155,8 @@ def test_a_tenants_watch_does_not_wait_for_the_round_of_another(replace_clocks) 
     asyncio.run(main())
 
 
-def test_a_tenants_current_watch_survives_a_batch_that_exceeds_the_whole_history() -> None:
+@pytest.mark.parametrize("tenant", ["a", ""])
+def test_a_current_watch_survives_a_batch_that_exceeds_the_whole_history(tenant: str) -> None:
     async def main() -> None:
         async with owned_replica(MemoryBroker(), "prod") as replica:
             watches, history, seen = replica.watches, replica.history, []
@@ -164,7 +165,8 @@ def test_a_tenants_current_watch_survives_a_batch_that_exceeds_the_whole_history
             def read() -> None:
                 seen.extend(changes.revision for changes in watches.read(watch))
 
-            watch = watches.open(((b"a", b"b"),), after=replica.revision, with_previous=True, on_ready=read, tenant="a")
+            ranges = ((b"a", b"b"),)
+            watch = watches.open(ranges, after=replica.revision, with_previous=True, on_ready=read, tenant=tenant)
             for _ in range(3):
                 await replica.write(flood)
                 result, _ = await asyncio.gather(replica.write(put(b"a", b"")), replica.write(flood))
