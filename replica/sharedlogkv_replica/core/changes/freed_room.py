@@ -21,7 +21,7 @@ class FreedRoom:
 
     @property
     def shrinks_at(self) -> float:
-        """Time at which the room next shrinks by itself. It shrinks in the steps in which it grew. There is room."""
+        """The time of the next step down, if there is room. The room shrinks in the same steps as it has grown."""
         return self._peaks[0][0]
 
     def measure(self, store_bytes: int, now: float) -> int:

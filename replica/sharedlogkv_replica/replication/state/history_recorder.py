@@ -17,7 +17,7 @@ import logging
 from collections.abc import Sequence
 from typing import Final
 
-from sharedlogkv_replica.aio import clock
+from sharedlogkv_replica.aio import clock, idle
 from sharedlogkv_replica.aio.long_work import WorkQueue
 from sharedlogkv_replica.core.changes.deletions import Deletions
 from sharedlogkv_replica.core.changes.freed_room import FreedRoom
@@ -156,6 +156,7 @@ class HistoryRecorder:
 
     def _run_scheduled_trim(self) -> None:
         self._is_trim_scheduled = False
+        idle.note_activity()  # an idle replica would give all freed memory back to the kernel in one long step
         self._trim()
 
     def _apply_control(
