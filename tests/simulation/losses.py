@@ -216,6 +216,10 @@ class Losses:
         scene.reach(Rare.TWO_LOSSES)
         await self._admin.put("lost-too")
         await self._await_keeper()
+        await self._store.until(  # a complete replica without the tail would rightly continue the store
+            lambda: all(each.app.replica.position > end for each in scene.replicas if scene.is_complete(each)),
+            "the complete replicas to read the tail",
+        )
         scene.world.note(f"the damaged log loses the offsets from {end} on")
         self._invariants.allowed_alarms.add("LogDamaged")
         self._cut_tail(end)
