@@ -54,7 +54,7 @@ async def watch_with_http(replica, *, with_previous):
 async def check_deletion(store, delete, *, key_bytes=10, lease=0):
     """Let `delete` remove the keys below `old/` at the follower, and check the readers. Return its revisions."""
     replicas = await find_roles(store)
-    client, keys = connect(replicas[0]), [(b"old/%04d" % number).ljust(key_bytes, b".") for number in range(600)]
+    client, keys = connect(replicas[0]), [(b"old/%04d" % number).ljust(key_bytes, b".") for number in range(800)]
     if lease:
         await client.call("LeaseGrant", ID=lease, TTL=TTL_SECONDS)
     for first in range(0, len(keys), 50):
@@ -109,7 +109,8 @@ async def test_a_range_that_fits_a_batch(store):
 
 @large_scenario
 async def test_a_range_that_exceeds_a_batch(store):
-    assert await check_deletion(store, delete_range, key_bytes=4000) > 1
+    """The last two parts would fit one batch."""
+    assert await check_deletion(store, delete_range, key_bytes=1500) == 3
 
 
 @large_scenario
