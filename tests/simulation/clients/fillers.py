@@ -88,7 +88,8 @@ class Fillers:
         answer = await connections.request(self._chance.choice(scene.hosts), "POST", "/v1/txn", body=body)
         if answer.status == _FULL and losses == scene.losses:
             scene.reach(Rare.FULL_QUOTA)
-            if not any(self._find_exceeded(state, changes) for state in (before, *model.states[known:])):
+            states = model.states if scene.keeper else (before, *model.states[known:])  # a leader may have a lost one
+            if not any(self._find_exceeded(state, changes) for state in states):
                 scene.breach(f"a write of {list(changes)} was refused within its quotas")
         elif answer.status not in (200, 503, 504, _FULL):
             scene.breach(f"a write of {list(changes)} got {answer}")
