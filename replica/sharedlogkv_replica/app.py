@@ -59,6 +59,7 @@ from sharedlogkv_replica.ports.counters import PortCounters
 from sharedlogkv_replica.ports.limits import Limits
 from sharedlogkv_replica.ports.mover import ClientMover
 from sharedlogkv_replica.ports.transfers import Transfers
+from sharedlogkv_replica.replication.commit.snapshot_publisher import SnapshotPace
 from sharedlogkv_replica.replication.leadership.leader import MapSummary, PeerReport
 from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.replica import COMPILED, VERSION, Replica
@@ -68,7 +69,6 @@ from sharedlogkv_replica.replication.resources.shortage_limiter import ShortageL
 from sharedlogkv_replica.replication.settings import ReplicaSettings
 from sharedlogkv_replica.replication.start.peer_start import SMALL_LOG_OFFSETS, PeerStartSettings
 from sharedlogkv_replica.replication.start.progress import Source
-from sharedlogkv_replica.replication.start.publisher import SnapshotPace
 from sharedlogkv_replica.service.audit import AuditLog
 from sharedlogkv_replica.service.clock import CoarseClock
 from sharedlogkv_replica.service.counters import Histogram

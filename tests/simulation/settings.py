@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 from typing import Final, Self, TypeVar
 
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
-from sharedlogkv_replica.replication.start.publisher import SnapshotPace
+from sharedlogkv_replica.replication.commit.snapshot_publisher import SnapshotPace
 from tests.chaos.replicas import ETCD_PORT
 from tests.simulation.clients.etcd import PROGRESS_SECONDS
 from tests.simulation.donor_faults import DONOR_FAULTS

@@ -9,7 +9,7 @@ from typing import Any, Final
 from sharedlogkv_replica.app import App
 from sharedlogkv_replica.config import parse_config
 from sharedlogkv_replica.core.records import LogRecord
-from sharedlogkv_replica.replication.start.publisher import SnapshotPace
+from sharedlogkv_replica.replication.commit.snapshot_publisher import SnapshotPace
 from tests.chaos.http_client import ADMIN_PORT, HTTP_PORT
 from tests.chaos.log_watch import LogContents
 from tests.simulation.world.log import BROKER_HOST, Broker, RemoteLog

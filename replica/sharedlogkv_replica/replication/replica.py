@@ -33,6 +33,7 @@ from sharedlogkv_replica.errors import (
 )
 from sharedlogkv_replica.log.base import LogDescription, SharedLog
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
+from sharedlogkv_replica.replication.commit.snapshot_publisher import Publisher
 from sharedlogkv_replica.replication.follow.cold_start import ColdStartEstimate
 from sharedlogkv_replica.replication.follow.displaced_keys import keep_looking_up
 from sharedlogkv_replica.replication.follow.follower import Follower
@@ -48,7 +49,6 @@ from sharedlogkv_replica.replication.settings import ReplicaSettings
 from sharedlogkv_replica.replication.start.donor import SnapshotDonor
 from sharedlogkv_replica.replication.start.peer_start import PeerStart, PeerStartSettings
 from sharedlogkv_replica.replication.start.progress import Phase, StartProgress
-from sharedlogkv_replica.replication.start.publisher import Publisher
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
 from sharedlogkv_replica.replication.tenants.quota_keeper import QuotaKeeper
 from sharedlogkv_replica.replication.write_path import VALUE_OVERHEAD_BYTES, build_write_path

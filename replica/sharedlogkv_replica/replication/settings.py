@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from sharedlogkv_replica.core.health.memory_budget import MemoryPlan
 from sharedlogkv_replica.core.records import Position
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
+from sharedlogkv_replica.replication.commit.snapshot_publisher import SnapshotPace
 from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.start.peer_start import PeerStartSettings
-from sharedlogkv_replica.replication.start.publisher import SnapshotPace
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -7,9 +7,9 @@ import json
 from sharedlogkv_replica.core.keys import SNAPSHOT_PREFIX
 from sharedlogkv_replica.core.records import Entry, entry_bound_bytes
 from sharedlogkv_replica.core.times import format_time
+from sharedlogkv_replica.replication.commit.snapshot_publisher import SnapshotPace
 from sharedlogkv_replica.replication.follow.cold_start import FIRST_PAUSE_SECONDS
 from sharedlogkv_replica.replication.start import exchange
-from sharedlogkv_replica.replication.start.publisher import SnapshotPace
 from tests.integration.http.watch_stream import changes_of, open_watch
 from tests.simulation.scenarios.scenario import find_roles, scenario
 from tests.simulation.scenarios.test_encryption import give_keys

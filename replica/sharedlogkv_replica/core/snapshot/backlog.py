@@ -46,7 +46,7 @@ class Backlog:
 
     @property
     def changes(self) -> float:
-        """The number of small changes whose replay takes as long as that of the backlog."""
+        """The work of replaying the backlog, as a number of small changes."""
         return self._puts + self._deletions + self._put_bytes / _BYTES_PER_CHANGE
 
     @property

@@ -2,7 +2,7 @@
 
 An audit begins if the map has new trouble, or if another replica reports that its map is unlike this one. It is
 repeated at growing intervals while the trouble or the log's damage lasts, because a person may repair the broker. An
-audit also follows a start from a snapshot in the log (`replication/start/publisher.py`).
+audit also follows a start from a snapshot in the log (`replication/commit/snapshot_publisher.py`).
 
 For a detached map, an audit asks what a replay would lose:
 

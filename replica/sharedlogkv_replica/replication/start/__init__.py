@@ -1,4 +1,4 @@
-"""The start from a peer (ADR 32): a new replica copies the state of a *donor*, and reads only the tail of the log.
+"""The start from a snapshot (ADR 32): a new replica copies the state of a *donor*, and reads only the tail of the log.
 
 | step | at the new replica | at the others |
 |---|---|---|
@@ -7,7 +7,7 @@
 | 3 | `receiver.py` takes the pieces, and `loader.py` applies them | `writer.py` makes each piece on request |
 | 4 | the follower applies the tail until a digest matches | the leader appends a heartbeat at once |
 
-If no peer donates, the donor is a snapshot in the log: `publisher.py` appends it, and `log_donor.py` reads it.
+If no peer donates, `log_donor.py` reads a snapshot from the log. `commit/snapshot_publisher.py` appends these.
 
 `exchange.py` has what both sides share, and `progress.py` what people see.
 """

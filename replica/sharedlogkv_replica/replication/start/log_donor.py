@@ -1,4 +1,4 @@
-"""The newest snapshot in the log, as one more donor. `publisher.py` writes it.
+"""The newest snapshot in the log, as one more donor. `commit/snapshot_publisher.py` writes it.
 
 It is only a cache. With any doubt, the replica replays the log, and then has no more data than the log.
 """

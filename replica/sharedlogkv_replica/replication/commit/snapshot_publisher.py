@@ -1,10 +1,10 @@
-"""Appends a snapshot to the log whenever this saves a cold start much. `log_donor.py` reads it.
+"""Appends a snapshot to the log whenever this saves a cold start much. `start/log_donor.py` reads it.
 
 Only the leader writes. It appends without its claim, beside its batches, because the snapshot of a former leader does
 no harm. The records are small and have pauses between them, so that writes hardly wait.
 
 Each digest names the newest whole snapshot (`SnapshotNote`). It also tells whether a replica has started from a
-snapshot since the last audit. Then nobody may have read the older records for a long time, so the leader audits them.
+snapshot since the last audit. Such a start would hide a loss among the older records, so the leader audits them.
 """
 
 import asyncio
