@@ -86,8 +86,8 @@ counter cpu_wait_seconds: Time in which the replica had work, but its node or it
 gauge cpu_limit: CPUs that the replica can use.
 gauge shed_reads_ratio: Share of reads that are currently refused because of the map's lag, from 0 to 1.
 gauge start_seconds{source}: Duration of the last start, or of the current one until now, by source (`peer`, `log`).
-gauge start_progress_ratio: Part of the snapshot or the replay that is done at least, from 0 to 1.
-counter start_fallbacks{reason}: Attempts to start from a peer that were given up, by reason.
+gauge start_progress_ratio: Lower bound of the part of the snapshot or the replay that is done, from 0 to 1.
+counter start_fallbacks{reason}: Attempts to start from a snapshot that were given up, by reason.
 counter snapshots_sent{result}: Snapshots for new replicas, by result (`complete`, `refused`, `aborted`).
 counter log_snapshots: Snapshots that this replica has appended to the log.
 counter log_snapshot_bytes: Bytes of these snapshots, and of those that it has given up.
@@ -95,7 +95,7 @@ gauge log_snapshot_writing: 1 while this replica appends a snapshot; otherwise 0
 gauge replay_records: Records applied by the last replay.
 gauge replay_seconds: Duration of the last replay, or of the current one until now.
 gauge replay_remaining_seconds: Estimated time until the replay has finished; 0 if there is none, or no estimate.
-gauge cold_start_estimate_seconds: Estimated duration of a start without peers. Renewed hourly; 0 for 10 minutes.
+gauge cold_start_estimate_seconds: Estimated duration of a start without peers. Renewed hourly; 0 at first.
 gauge waiting_reads: Reads that currently wait until the map is current enough.
 gauge queued_writes: Writes that wait for a batch on this replica.
 counter committed_batches: Batches with writes that the log has acknowledged.

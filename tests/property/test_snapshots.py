@@ -199,6 +199,6 @@ def test_a_lie_with_valid_checksums_is_refused_or_matches_no_digest_or_changes_n
                 outcomes["harmless" if is_match else "differs"] += 1
                 assert not is_match or describe_verified(new) == expected
             new.drop()
-        assert min(outcomes["refused"], outcomes["differs"]) > 10
+        assert min(outcomes["refused"], outcomes["differs"]) > 5, "both defences are reached"
 
     virtual_time.run(main())

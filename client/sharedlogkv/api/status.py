@@ -13,7 +13,8 @@ Fields:
     log.unavailableSeconds: Duration of an outage of the log. A serving replica stays ready: reads continue, the lag
         grows, and writes get 503.
     start: `source` (`peer` or `log`), `donor` (a peer, or a snapshot in the log), `phase` (`searching`, `receiving`,
-        `verifying`, `replaying`, `done`), `progress` from 0 to 1, `seconds`, and the `fallbackReason` for a replay.
+        `verifying`, `replaying`, `done`), `progress` from 0 to 1, `seconds`, and the `fallbackReason`
+        if a donor has failed.
     replay: Progress of the replay: `records`, `target`, `seconds`, `recordsPerSecond` and `remainingSeconds`.
     leader.role: This replica's role: `leader`, `follower`, `candidate`, or `none` if the write mode has no leader.
     leader.name, leader.address, leader.term: The leader that this replica knows. The term is the offset of its claim,

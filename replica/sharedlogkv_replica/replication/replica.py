@@ -1,6 +1,7 @@
 """The replica as its servers see it: reads from the map, writes to the log, and waits until the map is current."""
 
 import asyncio
+import contextlib
 import math
 import secrets
 from dataclasses import replace
@@ -47,8 +48,10 @@ from sharedlogkv_replica.replication.repair.repairer import Repairer
 from sharedlogkv_replica.replication.resources.meter import Meter
 from sharedlogkv_replica.replication.settings import ReplicaSettings
 from sharedlogkv_replica.replication.start.donor import SnapshotDonor
+from sharedlogkv_replica.replication.start.exchange import StartFailed, build_terms
+from sharedlogkv_replica.replication.start.log_donor import LogDonor, require_same_history
 from sharedlogkv_replica.replication.start.peer_start import PeerStart, PeerStartSettings
-from sharedlogkv_replica.replication.start.progress import Phase, StartProgress
+from sharedlogkv_replica.replication.start.progress import Phase, Source, StartProgress
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
 from sharedlogkv_replica.replication.tenants.quota_keeper import QuotaKeeper
 from sharedlogkv_replica.replication.write_path import VALUE_OVERHEAD_BYTES, build_write_path
@@ -147,11 +150,19 @@ class Replica:
         )
         self.publisher = self._build_publisher()
 
-    def _find_cold_start(self) -> Position:
-        """Return the position from which a start without peers would read the log."""
-        peer_start = self._settings.peer_start
-        snapshot_offset = self.state.parts.snapshot_note.offset if peer_start and peer_start.asks_log else 0
-        return Position(max(self.log_monitor.beginning, snapshot_offset))
+    async def _find_cold_start(self) -> Position:
+        """Return the position from which a start without peers would read the log. Raises the errors of the log."""
+        start, beginning = self._settings.peer_start, self.log_monitor.beginning
+        if start is None or not start.asks_log or not (offset := self.state.parts.snapshot_note.offset):
+            return beginning
+        with (
+            contextlib.closing(LogDonor(self.log, offset, end=self.position)) as donor,
+            contextlib.suppress(StartFailed),
+        ):
+            offer = await donor.ask(build_terms(start.owner, beginning))
+            require_same_history(self.store.own_records, offer.position)
+            return offer.position
+        return beginning
 
     def _build_publisher(self) -> Publisher | None:
         pace, mode = self._settings.snapshot_pace, self.leader_mode
@@ -161,7 +172,8 @@ class Replica:
 
     def _build_follower(self, *, is_read_only: bool) -> Follower:
         peer_start, age_seconds = self._settings.peer_start, self.state.meter.read_age_seconds()
-        start = StartProgress(Phase.REPLAYING if peer_start is None else Phase.SEARCHING, age_seconds=age_seconds)
+        source = Source.PEER if peer_start and peer_start.connect else Source.LOG
+        start = StartProgress(source, Phase.SEARCHING if peer_start else Phase.REPLAYING, age_seconds=age_seconds)
         return Follower(
             self.log,
             self.state,

@@ -116,7 +116,7 @@ class Backups:
         return self._replica.log.keyring is not None
 
     def count_keys(self, call: Call, *, keeps_revision: bool) -> int:
-        """Return the number of keys, and perhaps keep them for `list_kept_keys`.
+        """Return the number of keys. With `keeps_revision`, also keep the revision for `list_kept_keys`.
 
         Raises:
             AccessDenied: the caller may not read all keys.

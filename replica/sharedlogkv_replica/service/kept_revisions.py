@@ -1,7 +1,7 @@
 """A backup keeps its revision until its last page, as a donor keeps its snapshot: see `core/snapshot/keys.py`.
 
-Pages name only their revision and their first key. So a page uses the kept revision whose cursor is nearest before it,
-which leaves one to each other backup of that revision.
+A request for a page does not name its backup. It uses the kept revision with the highest cursor at or before its first
+key. So several backups of one revision each keep their own.
 
 | danger | rule |
 |---|---|

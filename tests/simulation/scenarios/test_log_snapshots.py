@@ -8,7 +8,7 @@ from sharedlogkv_replica.core.keys import SNAPSHOT_PREFIX
 from sharedlogkv_replica.core.records import Entry, entry_bound_bytes
 from sharedlogkv_replica.core.times import format_time
 from sharedlogkv_replica.replication.commit.snapshot_publisher import SnapshotPace
-from sharedlogkv_replica.replication.follow.cold_start import FIRST_PAUSE_SECONDS
+from sharedlogkv_replica.replication.follow.cold_start import FIRST_PAUSE_SECONDS, PAUSE_SECONDS
 from sharedlogkv_replica.replication.start import exchange
 from tests.integration.http.watch_stream import changes_of, open_watch
 from tests.simulation.scenarios.scenario import find_roles, scenario
@@ -329,3 +329,6 @@ async def test_the_estimate_of_a_cold_start_begins_at_the_snapshot(store):
     await asyncio.sleep(FIRST_PAUSE_SECONDS + 10)
     seconds = [await each.metric("slkv_replica_cold_start_estimate_seconds") for each in (leader, replaying)]
     assert 0 < seconds[0] < seconds[1] / 2
+    store.broker.lose_between(offset := leader.app.replica.state.parts.snapshot_note.offset, offset + 1)
+    await asyncio.sleep(PAUSE_SECONDS)
+    assert await leader.metric("slkv_replica_cold_start_estimate_seconds") > seconds[1], "the snapshot is gone"

@@ -16,7 +16,7 @@ from sharedlogkv_replica.core.storage.entry_hash import hash_entry
 from sharedlogkv_replica.peers import handshake
 from sharedlogkv_replica.replication.commit import digest_writer
 from sharedlogkv_replica.replication.commit.digest_writer import DigestWriter
-from sharedlogkv_replica.replication.start import donor, peer_start
+from sharedlogkv_replica.replication.start import donor, exchange, peer_start
 from sharedlogkv_replica.replication.start.progress import Phase
 from tests.chaos.replicas import ETCD_PORT
 from tests.integration.http.watch_stream import changes_of, open_watch
@@ -309,7 +309,7 @@ async def test_a_replica_of_an_earlier_release_is_not_asked_for_a_snapshot(store
 @scenario()
 async def test_donors_refuse_another_layout_and_another_store(store):
     await fill(store)
-    with mock.patch.object(peer_start, "LAYOUT_VERSION", 0):
+    with mock.patch.object(exchange, "LAYOUT_VERSION", 0):
         new, _ = await join(store)
     assert "layout" in (await check_replayed(store, new, "refused", "refused"))["fallbackReason"]
     stranger = store.add_replica()

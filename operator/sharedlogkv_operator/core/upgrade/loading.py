@@ -9,7 +9,7 @@ from sharedlogkv_operator.core.model.outcome import Replicas
 
 @dataclass(slots=True)
 class Loading:
-    """The progress of the starts during one trial. A replay that begins again is none, until it gets further.
+    """The progress of the starts during one trial. A replay that begins again must pass its earlier best.
 
     Attributes:
         advanced_at: the last time at which a start got further than all earlier ones; None if none has.

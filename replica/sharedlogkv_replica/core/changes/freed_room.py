@@ -17,7 +17,7 @@ class FreedRoom:
 
     def __init__(self, store_bytes: int) -> None:
         self._store_bytes = store_bytes
-        self._peaks: deque[tuple[float, int]] = deque()  # the end and the size of each; the sizes descend
+        self._peaks: deque[tuple[float, int]] = deque()  # expiry and map size of each, the largest first
 
     @property
     def shrinks_at(self) -> float:

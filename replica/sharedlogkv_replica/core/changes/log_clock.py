@@ -20,7 +20,7 @@ class LogClock:
     Attributes:
         last_ms: time of the last record; 0 if there is none.
         history_begins_ms: time of a record after which the history has all changes; 0 if none is known.
-        falls: the moments that the clock passes twice, as pairs of the first one and the end.
+        falls: the ranges `[start_ms, end_ms)` that the clock passes twice, because it has jumped back.
     """
 
     def __init__(self, last_ms: int = 0, history_begins_ms: int = 0, falls: Sequence[tuple[int, int]] = ()) -> None:

@@ -4,8 +4,8 @@ The interval until the next checkpoint equals the age of the term at the last ke
 below. So a short term counts for a lease too, and a long term writes few checkpoints. A lease that is kept alive at
 shorter intervals gets none.
 
-One record of the lease clock replaces the due checkpoints of all leases that follow this clock. It first costs a record
-for each renewed lease. So it is used only if at least as many other leases have a checkpoint.
+One record of the lease clock replaces the due checkpoints of all leases that follow this clock. Before it, each lease
+whose last keepalive is not in the log needs one record. So the clock is used only if it saves at least as many.
 
 Each call does a limited amount of work, however many leases there are.
 """
@@ -68,7 +68,8 @@ class LeaseTimers:
         self.checkpoint_epoch: Final = epoch
         self.is_behind = self.is_clock_due = False
         self.renewed: Final[dict[LeaseId, None]] = {}
-        self._first_clock_seconds = self._recorded_clock_seconds = clock_seconds  # the latter also if its batch fails
+        self._first_clock_seconds = clock_seconds
+        self._recorded_clock_seconds = clock_seconds  # the highest time that was planned; its batch may have failed
         self._granted = granted
         self._garbage = garbage
         self._began_at = math.inf
@@ -129,7 +130,7 @@ class LeaseTimers:
         return self._checkpoint_after(now, lease_id, lease) < now + lease.ttl_seconds
 
     def record_clock(self, now: float) -> int:
-        """Return the seconds for a record of the lease clock. They stay as they are while a lease is renewed."""
+        """Return the seconds for a record of the lease clock. They do not advance while the log lacks a keepalive."""
         if not self.renewed:
             self._recorded_clock_seconds, self.is_clock_due = math.floor(self._read_clock(now)), False
         return self._recorded_clock_seconds

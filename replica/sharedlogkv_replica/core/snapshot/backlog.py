@@ -6,7 +6,7 @@ from typing import Final, final
 from sharedlogkv_replica.core.storage.store import ChangeCounts
 
 BYTES_PER_SNAPSHOT_BYTE: Final = 10
-"""A snapshot must replace this many times its own size. With base64, snapshots then add at most 14 % to the log."""
+"""A snapshot must replace this many times its own size. With base64, snapshots then add less than 15 % to the log."""
 
 _RECORD_BYTES: Final = 30  # of a change, beside its key and its value
 _BYTES_PER_CHANGE: Final = 4000  # a replay needs as long for this many bytes as for a small change
@@ -38,7 +38,7 @@ class Backlog:
         self._deletions *= math.exp(-seconds / (kept_seconds + tombstone_seconds))
 
     def spend(self, snapshot_bytes: int) -> None:
-        """Give up the changes that pay for a snapshot of this size. So failed attempts add no more than others."""
+        """Charge a failed snapshot to the backlog, so that such attempts keep `BYTES_PER_SNAPSHOT_BYTE` too."""
         kept_share = max(0.0, 1 - snapshot_bytes / max(1.0, self.snapshot_limit_bytes))
         self._puts *= kept_share
         self._put_bytes *= kept_share

@@ -109,7 +109,8 @@ class HistorySource:
         if not fitting:
             self._unsent.append(Chunk(self._events.end).copy_sealed())
             self._last_revisions.append(self._last_revisions[-1])
-        head.oldest_revision = max([head.oldest_revision, *self._last_revisions[:left_out][-1:]])
+        if left_out:
+            head.oldest_revision = max(head.oldest_revision, self._last_revisions[left_out - 1])
         if head.clock is not None:
             last_ms, _, falls = head.clock
             head.clock = last_ms, last_ms, falls  # as after `History.trim`

@@ -11,7 +11,8 @@ Deletions have these advantages:
 
 - A map keeps nothing of them, and its digest does not change. This is also true for earlier releases.
 - Compaction replaces them with the next snapshot, and removes the last one after `delete.retention.ms`.
-- So a snapshot lasts as long as the deletions that a start may skip, and ends before the deletions that follow it.
+- So a snapshot lasts as long as the deletions that a start may skip.
+- Kafka removes deletions in log order. So while a snapshot exists, all deletions after it exist too.
 """
 
 import binascii

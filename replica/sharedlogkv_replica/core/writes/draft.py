@@ -171,7 +171,7 @@ class Draft:
             self._ended_at.setdefault(lease_id, len(self.entries))
         self._replace_lease(lease_id, lease)
         self.append(encode_lease(lease_id, lease))
-        if lease is not None and lease.checkpoint_epoch:  # it takes the room of the header, so that every grant fits
+        if lease is not None and lease.checkpoint_epoch:  # a lease has no `slkv-rev`, so its checkpoint takes that room
             self.entries_bytes -= REV_LIMIT_BYTES
 
     def write_compaction(self, revision: Revision) -> None:

@@ -6,7 +6,7 @@ cluster. So the estimate reads samples. They also show a cleaner that has stoppe
 
 import asyncio
 import contextlib
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import Final
 
 from sharedlogkv_replica.aio import long_work
@@ -34,7 +34,7 @@ async def estimate_replay_seconds(log: SharedLog, start: Position, end: Position
             if (batch := await anext(batches, None)) is None:
                 break
         await long_work.take_turn()
-        size_bytes = sum(len(value or b"") for _, _, value, _ in batch.records)
+        size_bytes = sum(len(value or header or b"") for _, _, value, header in batch.records)  # a snapshot has headers
         headers = sum(key == BATCH_HEADER_KEY for _, key, _, _ in batch.records)
         cost_seconds = len(batch.records) * RECORD_SECONDS + headers * HEADER_SECONDS + size_bytes * BYTE_SECONDS
         offsets = max(1, batch.position - position)
@@ -52,7 +52,7 @@ class ColdStartEstimate:
         seconds: the last estimate; 0 before the first one.
     """
 
-    def __init__(self, log: SharedLog, state: AppliedState, find_start: Callable[[], Position]) -> None:
+    def __init__(self, log: SharedLog, state: AppliedState, find_start: Callable[[], Awaitable[Position]]) -> None:
         self._log = log
         self._state = state
         self.find_start = find_start
@@ -64,5 +64,6 @@ class ColdStartEstimate:
         while True:
             if self._state.follows_log:
                 with contextlib.suppress(ReplicaError):  # the follower reports outages
-                    self.seconds = await estimate_replay_seconds(self._log, self.find_start(), self._state.position)
+                    start = await self.find_start()
+                    self.seconds = await estimate_replay_seconds(self._log, start, self._state.position)
             await asyncio.sleep(PAUSE_SECONDS)

@@ -75,8 +75,8 @@ class RecordGate:
             return ""
         return (
             "forged records have the names of real ones, which compaction will remove; a leader writes them again, but "
-            "not one of release 0.4.0, so restart such a leader until this replica leads; if the warning stays, "
-            f"restart no other replica, and {RESCUE_ADVICE}"
+            "not one of release 0.4.0, so restart a leader of that release; if the warning stays under a newer one, "
+            f"restart no replica, and {RESCUE_ADVICE}"
         )
 
     @property

@@ -37,7 +37,7 @@ class Replay:
 
     @property
     def ratio(self) -> float:
-        """The share of the records that is done, if each remaining offset has one. So it never claims too much.
+        """A lower bound of the share of the records that is applied. It assumes a record at each remaining offset.
 
         The share of the offsets would mislead: compaction leaves few records in the old ones, which are most.
         """

@@ -12,7 +12,7 @@ from sharedlogkv_replica.errors import NotReady
 
 
 class Failure(enum.Enum):
-    """Reason why a start from a peer was given up. The values are labels of a metric."""
+    """Reason why a start from a snapshot was given up. The values are labels of a metric."""
 
     NO_DONOR = "no-donor"
     UNREACHABLE = "unreachable"
@@ -28,7 +28,7 @@ class Failure(enum.Enum):
 
 
 class StartFailed(NotReady):
-    """One attempt to start from a peer has failed. The text explains `failure`."""
+    """One attempt to start from a snapshot has failed. The text explains `failure`."""
 
     def __init__(self, failure: Failure, message: str) -> None:
         super().__init__(message)

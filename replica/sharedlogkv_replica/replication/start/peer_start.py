@@ -3,8 +3,8 @@
 A replica asks `MAX_ATTEMPTS` peers at most. A peer that can't be reached does not count, and costs little time: the
 next one is dialed while the first has not answered (RFC 8305, "Happy Eyeballs"). The last donor is the log itself.
 
-Only the first map of a process comes from a peer. A replica that has dropped a map has a reason to distrust its peers'
-maps too, and only a replay can compare the log with the dropped map (`core/lost_revisions.py`).
+Only the first map of a process comes from a snapshot. A replica that has dropped a map has a reason to distrust its
+peers' maps too, and only a replay can compare the log with the dropped map (`core/lost_revisions.py`).
 """
 
 import asyncio
@@ -80,7 +80,7 @@ class PeerStartSettings:
 
 @dataclass(eq=False, repr=False)
 class PeerStart:
-    """The attempts of one replica to start from a peer.
+    """The attempts of one replica to start from a snapshot.
 
     Attributes:
         settings: the settings of the replica.
@@ -103,11 +103,7 @@ class PeerStart:
     _untried: list[Donor] = field(default_factory=list)
     _attempts_left: int = MAX_ATTEMPTS
     _link: DonorLink | None = None
-    _are_peers_asked: bool = False
-
-    def __post_init__(self) -> None:
-        if self.settings.connect is None:
-            self.progress.source, self._are_peers_asked = Source.LOG, True
+    _are_peers_exhausted: bool = False
 
     async def find_snapshot(self, end: Position) -> Receiver | None:
         """Return the receiver of a donor's snapshot; None if the replica shall replay the log, which ends at `end`.
@@ -119,12 +115,12 @@ class PeerStart:
         if end <= self.settings.small_log_offsets:
             self.progress.enter(Phase.REPLAYING)
             return None
-        self.state.readiness = Readiness(False, Reason.REPLAYING, "the replica starts from a peer")
+        self.state.readiness = Readiness(False, Reason.REPLAYING, "the replica looks for a snapshot")
         beginning = await self.ask_beginning()
         terms = build_terms(self.settings.owner, beginning)
         while self.receiver is None and self.progress.phase is Phase.SEARCHING:
             try:
-                if self._are_peers_asked or self.settings.connect is None:
+                if self._are_peers_exhausted or self.settings.connect is None:
                     self.receiver = await self._ask_log(terms, end)
                 else:
                     self._link = await self._connect(await self._search(beginning, end), self.settings.connect)
@@ -135,7 +131,7 @@ class PeerStart:
 
     async def _ask_log(self, terms: SnapshotTerms, end: Position) -> Receiver | None:
         """Return the receiver of the log's newest snapshot. If the log names none, begin the replay."""
-        self.progress.source = Source.LOG
+        self.progress.source, self._are_peers_exhausted = Source.LOG, True
         offset = None if self._named is None else self._named.snapshot_offset
         loader = SnapshotLoader(self.state, self.window)
         try:
@@ -212,19 +208,21 @@ class PeerStart:
         self.progress.enter(Phase.RECEIVING, donor=link.name)
         fields = {"donor": link.name, "position": offer.position, "keys": offer.keys, "size_bytes": offer.size_bytes}
         logger.info("receiving a snapshot", extra=fields)
-        return Receiver(link, offer, loader, self.state, self.window, self.progress, is_from_log=self._are_peers_asked)
+        return Receiver(
+            link, offer, loader, self.state, self.window, self.progress, is_from_log=self._are_peers_exhausted
+        )
 
     def fail(self, error: StartFailed) -> None:
         """End the present attempt. The next call of `find_snapshot` makes another one, if any is left."""
-        kind = "" if self._are_peers_asked else "the donor "
+        kind = "" if self._are_peers_exhausted else "the donor "
         reason = str(error) if self._link is None else f"{kind}{self._link.name} has failed: {error}"
         self.close()
         self.progress.fallbacks[error.failure] += 1
         has_next = bool(self._untried) and self._attempts_left > 0
-        may_ask_log = self.settings.asks_log and not self._are_peers_asked
+        may_ask_log = self.settings.asks_log and not self._are_peers_exhausted
         self.progress.enter(Phase.SEARCHING if has_next or may_ask_log else Phase.REPLAYING)
         if not has_next:
-            self.progress.fallback_reason, self._are_peers_asked = reason, True
+            self.progress.fallback_reason, self._are_peers_exhausted = reason, True
         is_usual = error.failure in (Failure.NO_DONOR, Failure.UNREACHABLE, Failure.REFUSED)
         fields = {"reason": error.failure.value, "detail": reason, "next": "peer" if has_next else "log"}
         logger.log(logging.INFO if is_usual else logging.WARNING, "a start from a peer was given up", extra=fields)

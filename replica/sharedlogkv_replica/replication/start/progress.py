@@ -29,19 +29,19 @@ class StartProgress:
     """The start of the process, or the replay after the last complete map was dropped.
 
     Args:
-        phase: the first phase.
+        source, phase: the first source that is tried, and the first phase.
         age_seconds: time since the process began.
 
     Attributes:
         source: the source that is tried, or has given the map. A snapshot in the log counts as the log.
         donor: name of the donor; None unless the map comes from a snapshot.
         ratio: the part of this phase that is done, from 0 to 1; None if it is unknown.
-        fallback_reason: the reason for replaying although a peer was preferred; None otherwise.
+        fallback_reason: the reason why the last donor has failed, if no peer has given the map; None otherwise.
         fallbacks: failed attempts to start from a peer, since the process began.
     """
 
-    def __init__(self, phase: Phase, *, age_seconds: float) -> None:
-        self.source = Source.LOG if phase is Phase.REPLAYING else Source.PEER
+    def __init__(self, source: Source, phase: Phase, *, age_seconds: float) -> None:
+        self.source = source
         self.phase = phase
         self.donor: str | None = None
         self.ratio: float | None = None

@@ -146,8 +146,8 @@ class Receiver:
         if self.is_from_log:
             require_same_history(self.state.store.own_records, self.offer.position)
             compacted_below = self.state.completeness.gapless_from
-        if compacted_below > self.offer.position:  # and so are the headers with the requests, as for a replay
-            self.window.check = RequestCheck.PASSED
+        if compacted_below > self.offer.position:
+            self.window.check = RequestCheck.PASSED  # compaction has removed headers, so no sum of requests can match
         mismatched_at = -1 if check.mismatched_at is None else check.mismatched_at
         if mismatched_at >= compacted_below or self.window.check is RequestCheck.DIFFERS:
             raise StartFailed(Failure.DIFFERS, "its snapshot differs from the digest in the log")

@@ -26,7 +26,7 @@ from sharedlogkv_replica.log.base import SharedLog
 TAIL_OFFSETS: Final = 256
 """Under load, these records may have no digest. But then the next one comes soon, and large values are not read."""
 SEARCHED_OFFSETS: Final = (16, 256, 4096, 65_536)
-"""The last digest is sought among so many records, one after the other."""
+"""The sizes of the log's tail in which the last digest is sought, the smallest first."""
 SEARCH_SECONDS: Final = 5.0
 """Enough for a new connection to another continent. Afterwards, the replica replays the log, which has no limit."""
 HEARTBEAT_MS: Final = 1500
@@ -38,7 +38,7 @@ DIGEST_MS: Final = 500
 class NamedDonors(NamedTuple):
     """The donors of a header, and its age when the search began. The age of a later header is 0.
 
-    `snapshot_offset` is `SnapshotNote.offset`. It is None if an earlier header may tell it.
+    `snapshot_offset` is 0 if the log has no snapshot, and None if the search has found no digest.
     """
 
     donors: tuple[Donor, ...]

@@ -134,7 +134,7 @@ class AppliedState:
         is_leaving: True while a record of a switch (`commit/switch.py`) is in flight or in doubt.
         are_writes_stopped: True if the store takes no writes, and ends no leases (`commit/write_stopper.py`).
         left_listeners: called with True when the store has left the log, and with False after a take-over.
-        open_snapshots: the snapshots that this replica is sending.
+        open_snapshots: the snapshots that this replica sends or appends, and the revisions that backups keep.
         is_unverified: True from the beginning of a snapshot's load until `complete_map`. The state may be wrong.
         log_id: id of the log that is followed; None before it is known.
         has_map: True from the end of a replay until the map is dropped.

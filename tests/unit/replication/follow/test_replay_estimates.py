@@ -61,7 +61,7 @@ async def test_a_replica_estimates_from_the_position_at_which_a_start_would_read
     task = asyncio.create_task(replica.run())
     try:
         await eventually(lambda: round(replica.cold_start.seconds / RECORD_SECONDS, -2) == 1000)
-        replica.cold_start.find_start = lambda: Position(800)
+        replica.cold_start.find_start = lambda: asyncio.sleep(0, Position(800))
         await eventually(lambda: round(replica.cold_start.seconds / RECORD_SECONDS, -2) == 200)
     finally:
         task.cancel()

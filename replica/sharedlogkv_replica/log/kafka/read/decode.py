@@ -58,8 +58,8 @@ class Decoder:
     def take(self, most_records: int) -> Batch:
         """Return the next records. There may be none although more follow.
 
-        The rest of a batch comes alone. A follower holds records back until a result ends with a batch, and then
-        applies them in one step.
+        If the last call has ended inside a batch, this call stops at the end of that batch. A follower holds records
+        back until a result ends with a batch, and then applies them in one step.
         """
         records: list[LogRecord] = []
         collected = OriginList()
