@@ -59,7 +59,7 @@ from sharedlogkv_replica.ports.counters import PortCounters
 from sharedlogkv_replica.ports.limits import Limits
 from sharedlogkv_replica.ports.mover import ClientMover
 from sharedlogkv_replica.ports.transfers import Transfers
-from sharedlogkv_replica.replication.commit.snapshot_publisher import SnapshotPace
+from sharedlogkv_replica.replication.commit.snapshot_publisher import NO_SNAPSHOTS, SnapshotPace
 from sharedlogkv_replica.replication.leadership.leader import MapSummary, PeerReport
 from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.replica import COMPILED, VERSION, Replica
@@ -167,7 +167,7 @@ class App:
             lost_revision=config.lost_revision,
             leader=leader,
             peer_start=self._build_peer_start(leader, small_log_offsets, asks_log=snapshot_pace is not None),
-            snapshot_pace=snapshot_pace,
+            snapshot_pace=snapshot_pace or NO_SNAPSHOTS,
             shed_at_lag_seconds=config.shed_at_lag_seconds,
             idempotency_seconds=config.idempotency_seconds,
             awaits_restore=config.await_restore,

@@ -67,6 +67,8 @@ MIN_WINDOW_SECONDS: Final = 600.0
 """Time for which requests with an idempotency key are remembered at least. The operator may raise the topic's
 `min.compaction.lag.ms` to this value only after the replica has opened the log."""
 
+AUDIT_POLL_SECONDS: Final = 0.1
+
 _STOPPING: Final = Readiness(True, Reason.STOPPING, "the replica was told to stop, and finishes what is in flight")
 
 
@@ -90,7 +92,7 @@ class Replica:
         state: the map with its position, revision and readiness, and the reads that wait for it.
         follower: keeps the map up to date with the log.
         donor: takes snapshots for new replicas.
-        publisher: appends snapshots to the log; None if this replica writes none.
+        publisher: appends snapshots to the log; None without the write mode `Leader`.
         log_monitor: notices deleted records, new partitions and new settings of the log.
         repairer: carries out the verdict about the map.
         load_shedder: refuses reads while the map is too far behind.
@@ -166,7 +168,7 @@ class Replica:
 
     def _build_publisher(self) -> Publisher | None:
         pace, mode = self._settings.snapshot_pace, self.leader_mode
-        if pace is None or mode is None or self.barrier_committer is None:
+        if mode is None or self.barrier_committer is None:
             return None
         return Publisher(self.donor, mode.committer, self.barrier_committer, pace, request_audit=self._auditor.request)
 
@@ -301,6 +303,12 @@ class Replica:
             tasks.create_task(self._auditor.run(), name="auditor")
             tasks.create_task(self.repairer.run(), name="repairer")
             tasks.create_task(keep_looking_up(self.log, self.state), name="displaced-keys")
+
+    async def audit_skipped_records(self) -> None:
+        """Return once an audit has read the records that a start from a snapshot has skipped, if there are any."""
+        while self.state.has_map and self.state.parts.snapshot_note.awaits_audit:
+            self._auditor.request()
+            await asyncio.sleep(AUDIT_POLL_SECONDS)
 
     async def drain(self) -> None:
         """Wait until a leader has resigned, and no write is queued or in flight. The caller sets the timeout."""

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from sharedlogkv_replica.core.health.memory_budget import MemoryPlan
 from sharedlogkv_replica.core.records import Position
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
-from sharedlogkv_replica.replication.commit.snapshot_publisher import SnapshotPace
+from sharedlogkv_replica.replication.commit.snapshot_publisher import NO_SNAPSHOTS, SnapshotPace
 from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.start.peer_start import PeerStartSettings
 
@@ -25,7 +25,7 @@ class ReplicaSettings:
         lost_revision: clients may know the revisions up to this one from another log.
         leader: settings for the election; required in the write mode `Leader`, and only there.
         peer_start: settings for a start from a peer; None if the replica replays the log.
-        snapshot_pace: None if the replica appends no snapshots to the log.
+        snapshot_pace: the limits of the snapshots that a leader appends to the log.
         shed_at_lag_seconds: largest lag that the map should have. Reads are refused before the lag gets larger;
             0 disables this.
         idempotency_seconds: limit of the time for which requests are remembered; None: the log's compaction lag.
@@ -49,4 +49,4 @@ class ReplicaSettings:
     awaits_restore: bool
     is_moving_in: bool = False
     records_users: bool = True
-    snapshot_pace: SnapshotPace | None = None
+    snapshot_pace: SnapshotPace = NO_SNAPSHOTS

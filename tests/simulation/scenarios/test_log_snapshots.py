@@ -332,3 +332,29 @@ async def test_the_estimate_of_a_cold_start_begins_at_the_snapshot(store):
     store.broker.lose_between(offset := leader.app.replica.state.parts.snapshot_note.offset, offset + 1)
     await asyncio.sleep(PAUSE_SECONDS)
     assert await leader.metric("slkv_replica_cold_start_estimate_seconds") > seconds[1], "the snapshot is gone"
+
+
+@story
+async def test_the_audit_also_runs_after_a_rollout_that_turns_snapshots_off(store):
+    _, offsets = await start_old_store(store)
+    store.broker.lose_between(*offsets)
+    cold = await start_cold(store)
+    await find_roles(store)
+    new = store.add_replica()
+    new.options["log-snapshots"] = "false"
+    new.start()
+    await asyncio.sleep(10)
+    await cold.stop()
+    await asyncio.sleep(320)
+    assert (await get(new), await new.warnings()) == ("ada", ["LogDamaged"])
+
+
+@story
+async def test_a_replica_replays_at_once_if_the_log_has_lost_a_record_after_the_snapshot(store):
+    (leader,), _ = await start_old_store(store, 1)
+    start = store.broker.end
+    await put(leader, "late")
+    store.broker.lose_between(start, store.broker.end)
+    await asyncio.sleep(2)
+    cold = await start_cold(store)
+    assert (cold.logged(LOADED), (await cold.status())["start"]["seconds"] < 5) == ([], True)

@@ -9,6 +9,7 @@ snapshot since the last audit. Such a start would hide a loss among the older re
 
 import asyncio
 import logging
+import math
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
@@ -38,7 +39,7 @@ HISTORY_BYTES: Final = 256 << 10
 
 @dataclass(frozen=True, slots=True)
 class SnapshotPace:
-    """The limits of a `Publisher`. Only tests choose others.
+    """The limits of a `Publisher`.
 
     Attributes:
         min_changes: a snapshot must save the replay of this many changes, which takes up to half a second.
@@ -47,10 +48,14 @@ class SnapshotPace:
         size_factor: multiplies the size of the largest snapshot that is worth writing.
     """
 
-    min_changes: int = 20_000
+    min_changes: float = 20_000
     data_bytes: int = 48 << 10
     audit_seconds: float = 300.0
     size_factor: float = 1.0
+
+
+NO_SNAPSHOTS: Final = SnapshotPace(min_changes=math.inf)
+"""Such a leader still audits the log for a map that once came from a snapshot."""
 
 
 class Publisher:

@@ -152,6 +152,8 @@ class Receiver:
         if mismatched_at >= compacted_below or self.window.check is RequestCheck.DIFFERS:
             raise StartFailed(Failure.DIFFERS, "its snapshot differs from the digest in the log")
         if check.matched_at is None or check.matched_at < mismatched_at or self.window.check is RequestCheck.PENDING:
+            if self.is_from_log and self.state.completeness.is_visible:  # a further digest needs a leader
+                raise StartFailed(Failure.NO_DIGEST, "no digest up to the log's end confirms it")
             return False
         if self._digest_timeout is not None and not self._digest_timeout.expired():
             self._digest_timeout.reschedule(None)  # the rest of the tail may take as long as a replay
