@@ -21,7 +21,7 @@ from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.errors import BadSnapshot
 from sharedlogkv_replica.replication.state.applied_state import AppliedState, read_moment
 
-_DECODING_ERRORS: Final = (ValueError, IndexError, OverflowError, RecursionError, struct.error)
+DECODING_ERRORS: Final = (ValueError, IndexError, OverflowError, RecursionError, struct.error)
 """The errors that wrong bytes can cause in a sink. msgspec's errors are ValueErrors."""
 
 
@@ -77,7 +77,7 @@ class SnapshotLoader:
                 self._begin(section, part)
             else:
                 self._add_part(section, part)
-        except _DECODING_ERRORS as error:
+        except DECODING_ERRORS as error:
             raise BadSnapshot(
                 f"the snapshot has a part that can't be decoded, in its section {section.name}"
             ) from error

@@ -24,7 +24,7 @@ from sharedlogkv_replica.replication.start.exchange import (
     StartFailed,
 )
 
-_OUTDATING_KEYS: Final = (ACCEPTANCE_KEY, DAMAGE_KEY, LOSS_KEY, SKIP_KEY, OWNERSHIP_KEY)
+OUTDATING_KEYS: Final = (ACCEPTANCE_KEY, DAMAGE_KEY, LOSS_KEY, SKIP_KEY, OWNERSHIP_KEY)
 """After one of these records, the log may no longer give the state of an earlier snapshot."""
 
 
@@ -79,6 +79,6 @@ async def _read_pieces(log: SharedLog, offset: Position, end: Position) -> Async
 
 def require_same_history(own_records: OwnRecords, position: Position) -> None:
     """Raise `StartFailed` if the log tells of a loss or of another owner since its snapshot at `position`."""
-    for key in _OUTDATING_KEYS:
+    for key in OUTDATING_KEYS:
         if (record := own_records.newest.get(key)) is not None and record[0] >= position:
             raise StartFailed(Failure.LOG, "the log has lost records or changed its owner since then")
