@@ -19,6 +19,7 @@ from tests.support.replica.accounts import add_tenant, authenticate, range_of
 from tests.support.replica.cli import build_environ, run_in_one_shell
 from tests.support.replica.etcd import connect, get, put, refused, serving_etcd, txn
 from tests.support.replica.http import serving
+from tests.support.replica.past import ignore_memory
 from tools.project import REPOSITORY
 
 pytestmark = pytest.mark.asyncio
@@ -77,10 +78,13 @@ async def test_after_the_manuals_steps_the_next_tenant_has_only_its_own_history(
 
 
 @WRITE_MODES
-async def test_no_route_shows_the_former_tenant_also_after_a_restart(write_mode):
+async def test_no_route_shows_the_former_tenant_also_after_a_restart(write_mode, monkeypatch):
     async def check(store):
         for target in targets:
-            assert "former" in await read(store, "backup", target), target
+            with monkeypatch.context() as patch:  # only a scan sends the changes before a state
+                ignore_memory(patch)
+                assert "former" in await read(store, "backup", target), target
+                assert "former" not in await read(store, "next", target), target
             assert "former" not in await read(store, "next", target), target
         for target in (
             f"kv/shop/key?revision={own}",
@@ -158,7 +162,7 @@ async def test_a_replica_that_lacks_the_deletion_refuses_only_the_next_tenant():
 
 
 @WRITE_MODES
-async def test_a_past_state_never_silently_lacks_a_key_that_has_outlived_the_start(write_mode):
+async def test_a_past_state_never_silently_lacks_a_key_that_has_outlived_the_start(write_mode, monkeypatch):
     async with serving(write_mode=write_mode, policy=BEFORE) as store:
         await write(store, "former", "shop/key", b"former")
         start = await write(store, "admin", "shop/key", b"kept")
@@ -166,6 +170,8 @@ async def test_a_past_state_never_silently_lacks_a_key_that_has_outlived_the_sta
         text = await read(store, "next", f"past?prefix=shop/&at={start}")
         assert ("kept" in text, "former" in text, "error" in text) == (True, False, False)
         own = await write(store, "next", "shop/key", b"mine")
+        assert "kept" in await read(store, "next", f"past?prefix=shop/&at={start}")
+        ignore_memory(monkeypatch)
         assert "historyStarts" in await read(store, "next", f"past?prefix=shop/&at={start}")
         assert "error" not in await read(store, "next", f"past?prefix=shop/&at={own}")
 
