@@ -739,12 +739,12 @@ paths:
       summary: Stream the changes that lead to the state at a past moment or revision.
       description: |
         The last change of each key is its state, but only if the last line has `revision`. The caller must have `read`
-        on the whole range. Only a read of all keys has leases. The replica reads the whole log if its history in
-        memory lacks the point, or if the state has leases.
+        on the whole range. Only a read of all keys has leases. If its history in memory lacks the point, the replica
+        reads the log from a snapshot on. It reads the whole log if there is none, or if the state has leases.
       parameters:
         - name: SLKV-Omit-Leases
           in: header
-          description: The caller needs neither `leases` nor `expiries`, so memory also answers for keys with leases.
+          description: The caller needs neither `leases` nor `expiries`, so keys with leases cause no whole scan.
           schema: {const: "true"}
         - name: at
           in: query

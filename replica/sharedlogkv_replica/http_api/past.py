@@ -7,8 +7,8 @@
 | `{"revision":812,"newestTime":"..."}` | last, if the changes so far are the wanted state; with `doubt` if unproven |
 | `{"error":{...}}` | last otherwise |
 
-If the caller sends `SLKV-Omit-Leases: true`, memory also answers for keys with leases. Then the last line has
-`omitsLeases`. It is a header field, because earlier releases refuse an unknown parameter.
+If the caller sends `SLKV-Omit-Leases: true`, memory and snapshots also answer for keys with leases. Then the last line
+has `omitsLeases`. It is a header field, because earlier releases refuse an unknown parameter.
 """
 
 import contextlib
@@ -82,7 +82,7 @@ async def _make_lines(read: PastRead, *, needs_leases: bool) -> AsyncGenerator[L
         async for step in steps:
             yield Lines([_describe_step(step)], is_progress=not (step.changes or step.leases or step.expiries))
     last: JsonObject = {"revision": read.revision, "newestTime": format_time(read.newest_ms)}
-    if read.recalled_revision is not None and not needs_leases:
+    if not (read.is_whole_scan or needs_leases):
         last["omitsLeases"] = True
     if read.doubt is not None:
         last["doubt"] = read.doubt.cause

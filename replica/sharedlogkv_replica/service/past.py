@@ -1,7 +1,8 @@
 """Reads of past states and changes. `core/past/` has the rules.
 
-The history in memory answers if it has the point. Otherwise a read scans the whole log, and passes on the changes
-before its point. The client keeps the last change of each key, so the replica needs no memory for the state.
+The history in memory answers if it has the point. Otherwise a read scans the log, if possible from a snapshot on
+(`past_search.py`), and passes on the changes before its point. The client keeps the last change of each key, so the
+replica needs no memory for the state.
 
 A scan also takes over if the history loses the point during a read, or if the caller needs past leases. Only the log
 has these.
@@ -11,6 +12,7 @@ since its point. If a known loss of records may falsify it, only a caller who ac
 """
 
 import contextlib
+import functools
 import itertools
 import math
 from collections.abc import AsyncGenerator, Callable, Iterator
@@ -31,6 +33,7 @@ from sharedlogkv_replica.core.writes.branch_rules import list_parts
 from sharedlogkv_replica.core.writes.branches import Branch, Range
 from sharedlogkv_replica.errors import (
     AccessDenied,
+    BadSnapshot,
     DenialReason,
     HistoryGone,
     LogTruncated,
@@ -41,8 +44,10 @@ from sharedlogkv_replica.errors import (
 from sharedlogkv_replica.log.base import LogDescription
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.replication.resources.load import READS
+from sharedlogkv_replica.replication.start.exchange import StartFailed
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.guard import Guard
+from sharedlogkv_replica.service.past_search import PastSearch, Span, is_log_trusted
 from sharedlogkv_replica.service.tenants.hidden_past import HiddenPast
 from sharedlogkv_replica.service.tenants.shares import require_share, tenant_of
 
@@ -122,8 +127,8 @@ def find_revision_in_history(replica: Replica, moment: Moment) -> Revision:
 
 def find_recalled_revision(replica: Replica, target: ScanTarget, *, hidden_before: int) -> Revision | None:
     """Return the revision of `target` if memory has its state and all later changes, without doubt. Otherwise None."""
-    history, state, served = replica.history, replica.state, find_oldest_served(replica)
-    if not state.follows_log or state.has_skipped_records or state.lacks_records or state.evidence.is_log_suspect:
+    history, served = replica.history, find_oldest_served(replica)
+    if not is_log_trusted(replica):
         return None
     revision = target.revision
     if target.time_ms is not None and target.time_ms >= served.time_ms:
@@ -187,20 +192,18 @@ class PastReads:
         finally:
             self.scans.add(tenant, -1)
 
-    async def read_log(
-        self, call: Call, end: Position, require_rights: Callable[[], None]
-    ) -> AsyncGenerator[Batch, None]:
-        """Yield the log in small parts, until one reaches `end`. The caller is checked again before each part."""
-        position = START
+    async def read_log(self, call: Call, require_rights: Callable[[], None], span: Span) -> AsyncGenerator[Batch, None]:
+        """Yield small parts of the log, until one reaches the span's end. The caller is checked before each part."""
+        position, end = span
         self.replica.state.require_attached()
-        async with contextlib.aclosing(self.replica.log.scan()) as batches:
+        async with contextlib.aclosing(self.replica.log.scan(position)) as batches:
             while position < end:
                 batch = await anext(batches, None)
                 if batch is None:
                     raise LogUnavailable("the replica stops; retry")
                 idle.note_activity()  # a scan takes memory without any input
                 for part in _split(batch):
-                    await self._take_turn(call, require_rights)
+                    await self.take_turn(call, require_rights)
                     yield part
                 position = batch.position
 
@@ -210,14 +213,15 @@ class PastReads:
         """Yield the steps of a generator from `recall.py`. Raises `HistoryGone` if the history begins again."""
         history, restarts = self.replica.history, self.replica.history.restarts
         while True:
-            await self._take_turn(call, require_rights)
+            await self.take_turn(call, require_rights)
             if history.restarts != restarts:
                 raise HistoryGone(0, history.oldest_revision)
             if (changes := next(steps, None)) is None:
                 return
             yield changes
 
-    async def _take_turn(self, call: Call, require_rights: Callable[[], None]) -> None:
+    async def take_turn(self, call: Call, require_rights: Callable[[], None]) -> None:
+        """Let other work run, and check the caller again."""
         await long_work.take_turn()
         self.replica.state.load.book_to(READS)
         self.guard.admit_again(call)
@@ -238,6 +242,7 @@ class PastRead:
         end: the position at which the scan ends.
         doubt: None if the state is proven, once `read_steps` has ended.
         recalled_revision: the revision of the state if memory has answered, once `read_steps` has ended.
+        is_whole_scan: True if the log was read from its beginning, so that the steps have had all leases.
     """
 
     def __init__(
@@ -245,6 +250,7 @@ class PastRead:
     ) -> None:
         self.doubt: Doubt | None = None
         self.recalled_revision: Revision | None = None
+        self.is_whole_scan = False
         self._accepts_doubt = accepts_doubt
         self.end = reads.replica.position
         self._reads = reads
@@ -255,7 +261,7 @@ class PastRead:
         self._oldest_served = find_oldest_served(reads.replica)
         self._start = reads.hidden.find_start(call, key_range)
         self._hidden = HiddenChanges(reads.hidden.select_starts(call.require_caller()), reads.replica.store.get)
-        self._scan = PastScan(target, key_range, end=self.end, creates_key=self._creates_key, admit=self._hidden.admit)
+        self._scan = self._create_scan(self.end)
 
     @property
     def revision(self) -> Revision:
@@ -265,7 +271,7 @@ class PastRead:
     @property
     def newest_ms(self) -> int:
         """The time of the log's last record, once `read_steps` has ended."""
-        return self._scan.newest_ms or self._reads.replica.history.clock.last_ms
+        return self._scan.newest_ms if self.is_whole_scan else self._reads.replica.history.clock.last_ms
 
     async def read_steps(self, *, needs_leases: bool) -> AsyncGenerator[ScanStep, None]:
         """Yield the parts of the read. They are valid only if the iteration ends without an error.
@@ -284,14 +290,46 @@ class PastRead:
                         yield ScanStep(changes, [], [], START)
                 if self.recalled_revision is not None:
                     return
-                async with contextlib.aclosing(reads.read_log(self._call, self.end, self._require_rights)) as parts:
-                    async for part in parts:
-                        yield self._scan.add(part)
+                async with contextlib.aclosing(self._scan_log(needs_leases=needs_leases)) as steps:
+                    async for step in steps:
+                        yield step
                 await self._judge()
         except LogTruncated:
             if loss := await self._find_loss():
                 raise PastOutOfReach(self._format_target(), loss) from None
             raise
+
+    def _create_scan(self, end: Position) -> PastScan:
+        return PastScan(self._target, self._key_range, end=end, creates_key=self._creates_key, admit=self._hidden.admit)
+
+    async def _scan_log(self, *, needs_leases: bool) -> AsyncGenerator[ScanStep, None]:
+        """Yield the steps from a snapshot on, or else of the whole log.
+
+        The client keeps all keys that it gets. So a dry run first shows that the snapshot leads to the point.
+        """
+        read_log = functools.partial(self._reads.read_log, self._call, self._require_rights)
+        search = PastSearch(self._reads.replica, self.end, read_log)
+        span = await search.find_span(self._target)
+        read_parts = functools.partial(search.read_from_snapshot, span, self._key_range, needs_leases=needs_leases)
+        has_sent = False
+        try:
+            async with contextlib.aclosing(read_parts()) as parts:
+                async for _ in parts:
+                    await self._reads.take_turn(self._call, self._require_rights)
+                    yield ScanStep([], [], [], START)
+            self._scan, has_sent = self._create_scan(span.end), True
+            async with contextlib.aclosing(read_parts()) as parts:
+                async for part in parts:
+                    await self._reads.take_turn(self._call, self._require_rights)
+                    yield self._scan.add(part) if isinstance(part, Batch) else self._scan.add_snapshot(*part)
+            return
+        except (BadSnapshot, StartFailed, LogTruncated) as error:
+            if has_sent:
+                raise LogUnavailable("compaction has overtaken this read; retry") from error
+        self.is_whole_scan = True
+        async with contextlib.aclosing(read_log(Span(START, self.end))) as batches:
+            async for batch in batches:
+                yield self._scan.add(batch)
 
     def _require_rights(self) -> None:
         self._reads.guard.require(self._call, Action.READ, self._key_range)
@@ -372,7 +410,7 @@ class PastRead:
         """Return how far the log's clock is ahead of ours. Without heartbeats, an old last record proves nothing."""
         if not description.has_clock:
             return 0
-        ahead_ms = self._scan.newest_ms - self._end_ms
+        ahead_ms = self.newest_ms - self._end_ms
         return ahead_ms if self._scan.is_numbered_by_leader else max(0, ahead_ms)
 
     def _creates_key(self, revision: Revision) -> bool:
@@ -404,7 +442,8 @@ class ChangeRead:
         self._ranges = self._find_ranges()
         self._after, self._until = after, until
         self._starts = reads.hidden.select_starts(call.require_caller())
-        self.scan = self._create_scan(after)
+        self._hidden_through = Revision(max((self._starts.find_for_range(*each) for each in self._ranges), default=0))
+        self.scan = self._create_scan(after, self.end)
         self.revision = reads.replica.revision
 
     async def read_changes(self) -> AsyncGenerator[list[Change], None]:
@@ -418,19 +457,30 @@ class ChangeRead:
                     sent.update((change.key, change.rev) for change in changes)
                     yield changes
                 return
-            if sent:
-                self.scan = self._create_scan(ScanTarget(Revision(sent_revision - 1)))
-            async with contextlib.aclosing(self._reads.read_log(self._call, self.end, self._require_rights)) as parts:
+            after = ScanTarget(Revision(sent_revision - 1)) if sent else self._after
+            read_log = functools.partial(self._reads.read_log, self._call, self._require_rights)
+            span = await self._find_span(PastSearch(self._reads.replica, self.end, read_log), after)
+            self.scan = self._create_scan(after, span.end)
+            async with contextlib.aclosing(read_log(span)) as parts:
                 async for part in parts:
                     yield [change for change in self.scan.add(part) if (change.key, change.rev) not in sent]
             self.revision = self.scan.revision
 
-    def _create_scan(self, after: ScanTarget | None) -> ChangeScan:
-        return ChangeScan(self._ranges, after=after, until=self._until, end=self.end, starts=self._starts)
+    async def _find_span(self, search: PastSearch, after: ScanTarget | None) -> Span:
+        """Return a span that has both points, and the last hidden change, because a hole tells its time."""
+        start = (await search.find_span(after)).start
+        if self._until is None:
+            return Span(start, self.end)
+        last = await search.find_span(self._until)
+        hidden_end = (await search.find_span(ScanTarget(self._hidden_through))).end if self._hidden_through else START
+        return Span(min(start, last.start), max(last.end, hidden_end))
+
+    def _create_scan(self, after: ScanTarget | None, end: Position) -> ChangeScan:
+        return ChangeScan(self._ranges, after=after, until=self._until, end=end, starts=self._starts)
 
     def _recall(self) -> Iterator[list[Change]]:
         """Yield the changes from memory. Raises `HistoryGone` if it lacks some."""
-        replica, hidden = self._reads.replica, max((self._starts.find_for_range(*r) for r in self._ranges), default=0)
+        replica, hidden = self._reads.replica, self._hidden_through
         points = self._after or ScanTarget(Revision(0)), self._until or ScanTarget(self.revision)
         after, until = (find_recalled_revision(replica, point, hidden_before=hidden) for point in points)
         if after is None or until is None:

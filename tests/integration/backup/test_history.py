@@ -60,7 +60,7 @@ def compact_all(broker):
 def count_scans(service, monkeypatch):
     """Return a list that grows with each scan of the log."""
     scans, scan = [], service.replica.log.scan
-    monkeypatch.setattr(service.replica.log, "scan", lambda: scans.append(1) or scan())
+    monkeypatch.setattr(service.replica.log, "scan", lambda start: scans.append(1) or scan(start))
     return scans
 
 
@@ -377,7 +377,7 @@ def test_without_the_log_a_history_shows_what_the_memory_has(start_store, slkv, 
         write(url, None, "filler", letter * 30_000)
     write(url, None, "a", "1")
 
-    def fail():
+    def fail(_start):
         raise LogUnavailable("no broker answers")
 
     monkeypatch.setattr(service.replica.log, "scan", fail)

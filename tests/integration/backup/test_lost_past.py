@@ -185,7 +185,7 @@ async def test_a_beginning_that_is_lost_during_the_scan_is_named(write_mode, mon
         cut, revision = service.broker.end, await write(service, "apple")
         await write(service, "later")
         scan = service.replica.log.scan
-        monkeypatch.setattr(service.replica.log, "scan", lambda: service.broker.delete_before(cut) or scan())
+        monkeypatch.setattr(service.replica.log, "scan", lambda start: service.broker.delete_before(cut) or scan(start))
         assert "BeginningLost" in await read_past(service, revision)
 
 
@@ -297,8 +297,8 @@ async def test_a_scan_that_skips_a_damaged_record_names_it(monkeypatch):
     async with serving() as service:
         revision, scan = await write(service, "pear"), service.replica.log.scan
 
-        async def scan_with_damage():
-            async with aclosing(scan()) as batches:
+        async def scan_with_damage(start):
+            async with aclosing(scan(start)) as batches:
                 batch = await anext(batches)
             yield replace(batch, records=batch.records[:-1], origins=batch.origins[:-1], ends_with_damage=True)
 

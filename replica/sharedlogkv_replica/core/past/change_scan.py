@@ -58,7 +58,7 @@ class Hole(NamedTuple):
 
 @final
 class ChangeScan:
-    """One scan. Pass it all batches from the log's beginning on, until `position` has reached `end`.
+    """One scan. Pass it all batches from the log's beginning, or from a header before `after`, up to `end`.
 
     Args:
         ranges: the keys whose changes are wanted.
@@ -98,7 +98,8 @@ class ChangeScan:
     @property
     def revision(self) -> Revision:
         """The revision at `until` or at the end, once the scan is complete."""
-        return self._find_revision() if self._until_revision is None else self._until_revision
+        revision = self._find_revision() if self._until_revision is None else self._until_revision
+        return revision if self._until is None or self._until.revision is None else min(revision, self._until.revision)
 
     @property
     def hole(self) -> Hole | None:
@@ -109,7 +110,7 @@ class ChangeScan:
         if self._hidden_through > (0 if hole is None else hole.revision):
             time_ms = max(self._hidden_ms, 0 if hole is None else hole.time_ms)
             hole = Hole(self._hidden_through, time_ms, HoleCause.HIDDEN)
-        return hole if hole is not None and _is_after(self._after, hole.revision, hole.time_ms) else None
+        return hole if hole is not None and is_after(self._after, hole.revision, hole.time_ms) else None
 
     def add(self, batch: Batch) -> list[Change]:
         """Process a batch, and return its wanted changes."""
@@ -151,13 +152,13 @@ class ChangeScan:
         return (
             any(start <= key and (end is None or key < end) for start, end in self._ranges)
             and (revision > self._hidden_through or revision > self._starts.find_for_key(key))
-            and _is_after(self._after, revision, time_ms)
-            and (self._until is None or not _is_after(self._until, revision, time_ms))
+            and is_after(self._after, revision, time_ms)
+            and (self._until is None or not is_after(self._until, revision, time_ms))
         )
 
     def _check_until(self, revision: Revision, time_ms: int) -> None:
         until = self._until
-        if until is not None and self._until_revision is None and _is_after(until, revision, time_ms):
+        if until is not None and self._until_revision is None and is_after(until, revision, time_ms):
             self._until_revision = self._find_revision() if until.revision is None else until.revision
 
     def _note_gap(self, position: Position, time_ms: int, cause: HoleCause, *, is_led: bool) -> None:
@@ -188,7 +189,8 @@ class ChangeScan:
                 self._store_id = control.store_id
 
 
-def _is_after(point: ScanTarget | None, revision: Revision, time_ms: int) -> bool:
+def is_after(point: ScanTarget | None, revision: Revision, time_ms: int) -> bool:
+    """Return whether a change is after `point`. All changes are after None."""
     if point is None:
         return True
     return revision > (point.revision or 0) if point.time_ms is None else time_ms > point.time_ms

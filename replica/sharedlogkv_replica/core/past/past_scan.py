@@ -40,7 +40,7 @@ from sharedlogkv_replica.core.keys import is_own_record, is_user_key
 from sharedlogkv_replica.core.lease.lease_records import LEASE_KEY_PREFIX, decode_lease, parse_lease_key
 from sharedlogkv_replica.core.past.expiries import Expiries, Expiry
 from sharedlogkv_replica.core.past.predecessors import Predecessor, Predecessors
-from sharedlogkv_replica.core.records import START, Batch, LogRecord, Origin, Position, Revision
+from sharedlogkv_replica.core.records import START, Batch, LogRecord, Offset, Origin, Position, Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, RevisionTracker, is_rev, lease_of, revision_of
 from sharedlogkv_replica.core.store_ids import is_take_over
 
@@ -113,7 +113,7 @@ def is_new_owner(record: Ownership, store_id: str | None, *, has_gap: bool) -> b
 
 @final
 class PastScan:
-    """One scan. Pass it all batches from the log's beginning on, until `is_complete`.
+    """One scan. Pass it all batches from the log's beginning or from a snapshot on, until `is_complete`.
 
     Args:
         target: the wanted state.
@@ -227,6 +227,14 @@ class PastScan:
         if step.position > self.position:
             self._note_gap(step.position, max(batch.timestamp_ms, self.newest_ms))
             self.position = step.position
+        return step
+
+    def add_snapshot(self, changes: list[Change], position: Position) -> ScanStep:
+        """Process keys of a leader's snapshot at `position`. A batch header must follow before the point."""
+        step = ScanStep([], [], [], position)
+        self.position, self._revisions.leader_offset, self._revisions.has_batch = position, Offset(START), True
+        for change in changes:
+            self._add_change(change, step, is_numbered=False)
         return step
 
     def find_refusal(self, *, horizon_ms: int, is_end_young: bool) -> ScanRefusal | None:

@@ -27,7 +27,7 @@ def recall_state(views: PastViews, revision: Revision, key_range: KeyRange, tena
         if (view := views.at(revision, tenant)) is not None:
             for count, (key, found) in enumerate(view.scan_visible_with_origins(start, end), start=1):
                 if found is not None:
-                    changes.append(Change(key, found[0], found[1], _unpack(found[2])))
+                    changes.append(Change(key, found[0], found[1], unpack_origin(found[2])))
                     size_bytes += len(found[1])
                 if count == STEP_RECORDS or size_bytes >= STEP_BYTES:
                     start = key_end(key)
@@ -51,12 +51,13 @@ def recall_changes(
             key, rev, value, _, origin = event
             number, after = number + 1, Revision(revision_of_event(event) - 1)
             if not is_undo_only(event) and any(low <= key and (high is None or key < high) for low, high in ranges):
-                changes.append(Change(key, rev, value, _unpack(origin)))
+                changes.append(Change(key, rev, value, unpack_origin(origin)))
                 if (size_bytes := size_bytes + len(value or b"")) >= STEP_BYTES:
                     break
         history.require_undamaged(after)
         yield changes
 
 
-def _unpack(origin: PackedOrigin) -> Origin:
+def unpack_origin(origin: PackedOrigin) -> Origin:
+    """Return the origin of a `Change`."""
     return Origin(user_of(origin), time_of(origin), 0)
