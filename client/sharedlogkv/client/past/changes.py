@@ -129,6 +129,8 @@ class ChangeReader:
 
     async def _scan(self, through: int) -> Hole | None:
         after, highest = None if self.with_neighbours else encode_point(self.after), 0
+        if after is not None and isinstance(self.until, int):
+            through = min(through, self.until)
         query = {**self.sources.as_name, "from": after, "to": through, "consistency": "eventual"}
         async with contextlib.aclosing(self.sources.scan("/v1/changes", query)) as lines:
             while "complete" not in (line := await anext(lines)):

@@ -106,7 +106,7 @@ class State:
                         last_key = parse_member(page.document["items"][-1], "key")
                         yield page
                 return
-            self.log = await scan_state(self.sources, self.revision)
+            self.log = await scan_state(self.sources, self.revision, needs_leases=path != LIST_PATH)
         self.check_log(self.log)
         async for page in self.log.read_pages("items", last_key):
             yield page
