@@ -464,16 +464,23 @@ class ChangeRead:
             async with contextlib.aclosing(read_log(span)) as parts:
                 async for part in parts:
                     yield [change for change in self.scan.add(part) if (change.key, change.rev) not in sent]
-            self.revision = self.scan.revision
+            until = None if self._until is None else self._until.revision  # the map has reached it
+            self.revision = self.scan.revision if until is None else until
 
     async def _find_span(self, search: PastSearch, after: ScanTarget | None) -> Span:
-        """Return a span that has both points, and the last hidden change, because a hole tells its time."""
+        """Return a span that has the wanted changes, and the last hidden one, because a hole tells its time."""
         start = (await search.find_span(after)).start
         if self._until is None:
             return Span(start, self.end)
         last = await search.find_span(self._until)
+        start, end = min(start, last.start), last.end
+        if last.start > START and (until := self._until.revision) is not None:  # a search works in this log
+            for revision in self._reads.replica.watches.quiet_ranges.find_last_change(tuple(self._ranges), until):
+                await self._reads.take_turn(self._call, self._require_rights)
+                until = revision
+            end = min(end, max((await search.find_span(ScanTarget(until))).end, Position(start + 1)))
         hidden_end = (await search.find_span(ScanTarget(self._hidden_through))).end if self._hidden_through else START
-        return Span(min(start, last.start), max(last.end, hidden_end))
+        return Span(start, max(end, hidden_end))
 
     def _create_scan(self, after: ScanTarget | None, end: Position) -> ChangeScan:
         return ChangeScan(self._ranges, after=after, until=self._until, end=end, starts=self._starts)

@@ -102,8 +102,10 @@ class RandomStore:
     async def write(self):
         for _ in range(3):
             await put(self.leader, f"key/{self.random.randrange(12)}", self.random.choice("ab") * 600)
+        await put(self.leader, f"key/rare{self.random.randrange(3)}")
 
     async def delete(self):
+        await self.transact({"delete": f"key/rare{self.random.randrange(3)}"})
         await self.transact({"delete": f"key/{self.random.randrange(1, 4)}", "prefix": True})
 
     async def lease(self):
@@ -163,17 +165,21 @@ class RandomStore:
         login = {"authorization": bearer(user)}
         headers = login | random.choice(({}, OMIT_LEASES, OMIT_LEASES))
         until = random.choice(["", *(f"&to={random.choice(self.points)[0]}" for _ in range(3))])
-        query = f"prefix={prefix}&from={point}{until}"
+        query = f"{random.choice([f'prefix={prefix}', 'key=key/2', 'prefix=key/r'])}&from={point}{until}"
         state, changes = await read_state(leader, point, prefix, **headers), await read_changes(leader, query, **login)
         with whole_log():
-            assert changes == await read_changes(leader, query, **login), query
+            scanned_changes = await read_changes(leader, query, **login)
             scanned = await read_state(leader, point, prefix, **headers)
+        assert changes[0] == scanned_changes[0], query
+        if changes != scanned_changes:  # a gap after the keys' last change is no hole
+            assert scanned_changes[1]["completeAfter"]["cause"] == "compaction", query
+            assert changes[1]["revision"] == scanned_changes[1]["revision"]
         if state != scanned:
             assert "error" in scanned or scanned["doubt"], (point, user)
             assert list_versions(state) == {key: each for key, each in served.items() if key.startswith(prefix)}
 
 
-@scenario(replicas=0, seeds=range(12))
+@scenario(replicas=0, seeds=range(12), history_bytes=16 << 10)
 async def test_in_a_random_log_each_answer_equals_that_of_a_whole_scan_or_is_true_in_place_of_a_refusal(store):
     seed = store.world.scheduler.chance.getrandbits(32)
     (leader,), _ = await start_old_store(store, 1, keys=["first"] * (seed % 5 == 0))
@@ -219,6 +225,21 @@ async def test_reads_in_the_middle_of_a_log_take_neither_its_beginning_nor_its_e
         assert sum(len(call.args[1].records) for call in add_state.mock_calls + add_changes.mock_calls) < 1500
     *_, last = await read_lines(leader, f"/v1/past?at={revision}", **OMIT_LEASES)
     assert (last["omitsLeases"], last["newestTime"] > moment) == (True, True)
+
+
+@scenario(replicas=0, seeds=[1], history_bytes=64 << 10)
+async def test_a_read_of_changes_ends_at_the_last_change_of_its_keys_before_the_history(store):
+    leader, revision, _ = await delete_lock(store)
+    await put(leader, "lock", "bob")
+    await churn(leader)
+    await leader.ask("DELETE", "/v1/kv/lock")
+    await churn(leader, 5000)
+    await put(leader, "locker")
+    oldest = leader.app.replica.history.oldest_revision
+    with spy(ChangeScan, "add") as add:
+        changes, last = await read_changes(leader, f"prefix=lock&from={revision}&to={oldest}")
+    assert (len(changes), last) == (2, {"complete": True, "revision": oldest})
+    assert sum(len(call.args[1].records) for call in add.mock_calls) < 1000
 
 
 @story

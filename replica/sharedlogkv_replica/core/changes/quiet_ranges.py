@@ -73,6 +73,20 @@ class QuietRanges:
             return [Changes(revision, revision, [last])], check.quiet_through
         return [], max(after, check.quiet_through)
 
+    def find_last_change(self, ranges: Ranges, until: Revision) -> Iterator[Revision]:
+        """Yield after each step a revision from which up to `until` the ranges have not changed. The last is lowest."""
+        history, restarts = self._history, self._history.restarts
+        check = _Check(self._store, history, self._index, ranges)
+        while until <= check.point and history.restarts == restarts and check.allows(until, until):
+            if check.quiet_through < max(history.oldest_revision, check.exact_revision):  # it is overtaken
+                return
+            if check.is_finished:
+                last = check.last_write
+                yield max(check.other_changes_through, Revision(0) if last is None else revision_of_event(last))
+                return
+            check.step()
+            yield until
+
     def close(self, feed: Feed) -> None:
         """Forget the check of a feed that no watch uses any more."""
         self._checks.pop(feed, None)
@@ -101,24 +115,25 @@ class _Check:
         self._deletions: Deletions = history.deletions
         self._index = index
         self._ranges = ranges
-        self._point = max(history.oldest_revision, self._exact_revision)
-        self._other_changes_through = self._deletions.beginning  # upper bound of the changes beside `last_write`
+        self.point = max(history.oldest_revision, self.exact_revision)
+        self.other_changes_through = self._deletions.beginning  # upper bound of the changes beside `last_write`
         self._has_later_change = False
         self._steps = self._run()
 
     @property
-    def _exact_revision(self) -> Revision:
+    def exact_revision(self) -> Revision:
+        """After this revision, the previous versions and the deletions are exact."""
         return max(self._history.previous_unreliable_through, self._deletions.replaced_through)
 
     def is_overtaken(self, feed: Feed) -> bool:
         """Return whether a watch could no longer continue after `quiet_through`."""
         oldest = min(self._history.oldest_revision, feed.oldest_revision)
-        return self.quiet_through < max(oldest, self._exact_revision)
+        return self.quiet_through < max(oldest, self.exact_revision)
 
     def allows(self, after: Revision, last_write_limit: int) -> bool:
         """Return False once it is clear that `last_write` is above its limit, or another change is above `after`."""
         last = self.last_write
-        return self._other_changes_through <= after and (last is None or revision_of_event(last) <= last_write_limit)
+        return self.other_changes_through <= after and (last is None or revision_of_event(last) <= last_write_limit)
 
     def step(self) -> None:
         """Continue the check, unless it has finished."""
@@ -162,7 +177,7 @@ class _Check:
 
     def _search_history(self) -> Iterator[bool]:
         events = self._history.events
-        first, end = events.number_after(self._point), events.end
+        first, end = events.number_after(self.point), events.end
         while True:
             room, first = STEP_KEYS, max(first, events.first)
             for numbers, block_end in self._index.search(self._ranges, first, max_new_blocks=1):
@@ -179,7 +194,7 @@ class _Check:
 
     def _note_deletions(self) -> None:
         """Note the last two deletions of each span. Older ones may lie at any revision that the history has dropped."""
-        unsearchable_through = max(self._point, self._history.oldest_revision)  # it rises while the check runs
+        unsearchable_through = max(self.point, self._history.oldest_revision)  # it rises while the check runs
         self._note_unknown(self._deletions.known_after)
         for key_range in self._ranges:
             for _, _, newest, earlier in self._deletions.keys.find(key_range):
@@ -190,8 +205,8 @@ class _Check:
     def _note_write(self, key: bytes, found: WithOrigin) -> None:
         revision, last = revision_of(found[0]), self.last_write
         if found[0] == FOREIGN_REV:
-            self._note_unknown(self._point)
-        elif revision > self._point:
+            self._note_unknown(self.point)
+        elif revision > self.point:
             self._note_change(revision)
         elif last is None or revision > revision_of_event(last):
             self.last_write = (key, found[0], found[1], None, found[2])
@@ -201,11 +216,11 @@ class _Check:
             self._note_change(revision)
 
     def _note_change(self, revision: Revision) -> None:
-        if revision > self._point:
+        if revision > self.point:
             self._has_later_change = True
             self.quiet_through = min(self.quiet_through, Revision(revision - 1))
         else:
             self._note_unknown(revision)
 
     def _note_unknown(self, through: Revision) -> None:
-        self._other_changes_through = max(self._other_changes_through, through)
+        self.other_changes_through = max(self.other_changes_through, through)

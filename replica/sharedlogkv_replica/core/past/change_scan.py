@@ -98,8 +98,7 @@ class ChangeScan:
     @property
     def revision(self) -> Revision:
         """The revision at `until` or at the end, once the scan is complete."""
-        revision = self._find_revision() if self._until_revision is None else self._until_revision
-        return revision if self._until is None or self._until.revision is None else min(revision, self._until.revision)
+        return self._find_revision() if self._until_revision is None else self._until_revision
 
     @property
     def hole(self) -> Hole | None:

@@ -38,7 +38,7 @@ class Watches:
         self.budget = budget
         self._history = history
         self._feeds = Feeds(history)
-        self._quiet = QuietRanges(store, history, self._feeds.history_index)
+        self.quiet_ranges = QuietRanges(store, history, self._feeds.history_index)
         self._watches: set[Watch] = set()
         self._divided_ranges = Pool("watched ranges", lambda: max_ranges)
         self._common_rounds = Rounds(NO_TENANT, self._note_round_end)
@@ -80,7 +80,7 @@ class Watches:
         try:
             self._history.require_events(after, with_previous=with_previous)
         except HistoryGone:
-            if self._quiet.advance(watch) is None:
+            if self.quiet_ranges.advance(watch) is None:
                 self.close(watch)
                 raise
         return watch
@@ -114,7 +114,7 @@ class Watches:
         self.set_user(watch, "")
         if not watch.feed.watches:
             self._feeds.close(watch.feed)
-            self._quiet.close(watch.feed)
+            self.quiet_ranges.close(watch.feed)
             self._unassign(watch.feed)
 
     def read(self, watch: Watch) -> list[Changes]:
@@ -131,7 +131,7 @@ class Watches:
         try:
             changes, reached = self._feeds.read(watch)
         except HistoryGone:
-            skipped = self._quiet.advance(watch)
+            skipped = self.quiet_ranges.advance(watch)
             if skipped is None:
                 raise
             changes, reached = skipped
@@ -201,7 +201,7 @@ class Watches:
     def history_restarted(self) -> None:
         """Note that the history may have missed events. Each watch learns whether it is affected."""
         self._feeds.restart()
-        self._quiet.clear()
+        self.quiet_ranges.clear()
         self.wake_all()
 
     def map_lost(self) -> None:
