@@ -111,7 +111,10 @@ def test_the_log_is_read_only_if_the_memory_does_not_suffice(start_store, slkv, 
     assert len(scans) == 1
 
 
-@pytest.mark.parametrize(("words", "values"), [((), "1234"), (("--from", 2), "234"), (("--limit", 1), "4")])
+@pytest.mark.parametrize(
+    ("words", "values"),
+    [((), "1234"), (("--from", 2), "234"), (("--limit", 1), "4"), (("--from", 2, "--limit", 1), "4")],
+)
 def test_the_log_supplies_the_changes_that_the_memory_drops_meanwhile(start_store, slkv, monkeypatch, words, values):
     url, service = start_store()
     for value in "1234":
@@ -126,7 +129,7 @@ def test_the_log_supplies_the_changes_that_the_memory_drops_meanwhile(start_stor
 
     monkeypatch.setattr(Watch, "__anext__", take_one_and_forget_all)
     assert list_rows(slkv(url, "history", "a", *words)) == [f"put a {value}" for value in values]
-    assert [len(change.events) for change in taken] == [1]
+    assert sum(len(change.events) for change in taken) == 1
 
 
 def test_a_history_claims_no_revision_that_the_replica_lacks(start_store, slkv):

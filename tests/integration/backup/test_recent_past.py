@@ -170,3 +170,16 @@ async def test_a_scan_continues_a_read_that_the_history_loses(read, source, step
 
         monkeypatch.setattr(past, source, lose_midway)
         assert (await read(service, revision), scans.call_count) == (expected, 1)
+
+
+def test_an_older_undo_asks_the_log_only_for_the_changes_before_the_history(start_store, slkv):
+    url, service = start_store(history_bytes=64 << 10)
+    before = put(url, "flags/colour", "good")
+    put(url, "flags/colour", "bad")
+    for letter in "wxyz":
+        put(url, "filler", letter * 30_000)
+    last = put(url, "flags/colour", "worse")
+    service.rules.past.open_changes = opened = Mock(wraps=service.rules.past.open_changes)
+    output = slkv(url, "undo", "--prefix", "flags/", "--dry-run", "--to", before).output
+    assert f"2 changes; the last is revision {last}" in output
+    assert opened.call_args.kwargs["until"].revision == service.replica.history.oldest_revision

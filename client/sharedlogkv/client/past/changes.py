@@ -93,13 +93,19 @@ class ChangeReader:
 
     async def _read_memory(self) -> int:
         """Read a watch to the present. Return the revision up to which wanted changes may be missing, or 0."""
-        start: int | str = "oldest"
         if isinstance(self.until, datetime) and (known := await self.sources.recall_revision(self.until)) is not None:
             self.until = known
         if self.after is not None and (known := await self.sources.recall_revision(self.after)) is not None:
-            start = self.after = known
+            self.after = known
+            with contextlib.suppress(HistoryGone):  # a watch from before the history fails only after its first line
+                return await self._read_watch(known)
+        return await self._read_watch("oldest")
+
+    async def _read_watch(self, start: int | str) -> int:
+        """See `_read_memory`."""
         async with self.sources.open_watch(start, previous=self.with_neighbours, progress=True) as watch:
             oldest, self.changes.is_exact = watch.revision, watch.complete
+            self.changes.table.deselect_through(oldest)  # from a watch that the history has overtaken
             while (change := await anext(watch)).events:  # The first progress line says that the watch has caught up.
                 if not await self._add(change):
                     break
