@@ -25,7 +25,7 @@ async def interrupt_snapshot(nemesis, victim):
 
 async def compact_snapshots(nemesis, victim):
     """The cleaner runs, and all replicas die."""
-    nemesis.store.broker.compact()
+    nemesis.store.broker.compact_below(nemesis.store.broker.end)
     await kill_all(nemesis, victim)
 
 

@@ -34,7 +34,7 @@ from sharedlogkv_replica.errors import (
 )
 from sharedlogkv_replica.log.base import LogDescription, SharedLog
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
-from sharedlogkv_replica.replication.commit.snapshot_publisher import Publisher
+from sharedlogkv_replica.replication.commit.snapshot_publisher import NO_SNAPSHOTS, Publisher
 from sharedlogkv_replica.replication.follow.cold_start import ColdStartEstimate
 from sharedlogkv_replica.replication.follow.displaced_keys import keep_looking_up
 from sharedlogkv_replica.replication.follow.follower import Follower
@@ -150,7 +150,15 @@ class Replica:
         self._auditor = Auditor(
             self.name, log, self.follower, log_monitor=self.log_monitor, committer=path.barrier_committer
         )
-        self.publisher = self._build_publisher()
+        self.publisher: Publisher | None = None
+        if path.leader_mode is not None:
+            leader, pace = path.leader_mode.committer, settings.snapshot_pace
+            self.publisher = Publisher(self.donor, leader, pace, request_audit=self._auditor.request)
+
+    @property
+    def uses_log_snapshots(self) -> bool:
+        """False if the snapshots in the log are turned off."""
+        return self.publisher is not None and self._settings.snapshot_pace is not NO_SNAPSHOTS
 
     async def _find_cold_start(self) -> Position:
         """Return the position from which a start without peers would read the log. Raises the errors of the log."""
@@ -165,12 +173,6 @@ class Replica:
             require_same_history(self.store.own_records, offer.position)
             return offer.position
         return beginning
-
-    def _build_publisher(self) -> Publisher | None:
-        pace, mode = self._settings.snapshot_pace, self.leader_mode
-        if mode is None or self.barrier_committer is None:
-            return None
-        return Publisher(self.donor, mode.committer, self.barrier_committer, pace, request_audit=self._auditor.request)
 
     def _build_follower(self, *, is_read_only: bool) -> Follower:
         peer_start, age_seconds = self._settings.peer_start, self.state.meter.read_age_seconds()

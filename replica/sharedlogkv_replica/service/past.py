@@ -341,7 +341,10 @@ class PastRead:
         """
         replica, key_range = self._reads.replica, self._key_range
         revision = find_recalled_revision(replica, self._target, hidden_before=self._start)
-        if revision is None or (needs_leases and key_range == ALL_KEYS and len(replica.store.leases.granted)):
+        if revision is None:
+            return
+        may_have_had_leases = len(replica.store.leases.granted) or revision <= replica.state.parts.last_lease_revision
+        if needs_leases and key_range == ALL_KEYS and may_have_had_leases:
             return
         steps = recall_state(replica.past_views, revision, key_range, tenant_of(self._call.require_caller()))
         async for changes in self._reads.read_memory(self._call, steps, self._require_rights):
@@ -364,6 +367,8 @@ class PastRead:
         if scan.revision < self._start or self._hidden.missing_keys:
             cause = f"it needs changes up to revision {self._start}, which historyStarts hides; ask an admin"
             raise PastOutOfReach(self._format_target(), cause)
+        if self.is_whole_scan:  # it takes a loss for compaction
+            await replica.audit_skipped_records()
         loss = await self._find_loss()
         description = await replica.log.describe()  # it also fails if the log was replaced
         lag_ms, ahead_ms = description.compaction_lag_seconds * 1000, self._measure_clock_ms(description)

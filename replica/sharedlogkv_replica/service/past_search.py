@@ -75,7 +75,7 @@ class PastSearch:
         In place of a header that can't be found or trusted, the span has the log's beginning or end.
         """
         replica, start, end = self._replica, START, self._end
-        has_snapshots = replica.publisher is not None and replica.state.parts.snapshot_note.offset > 0
+        has_snapshots = replica.uses_log_snapshots and replica.state.parts.snapshot_note.offset > 0
         if point is None or not has_snapshots or not is_log_trusted(replica):
             return Span(start, end)
         if point.time_ms is not None and replica.history.clock.is_passed_twice(point.time_ms):

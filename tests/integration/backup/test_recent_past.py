@@ -4,6 +4,7 @@ import json
 import time
 from random import Random
 from unittest.mock import Mock
+from urllib.request import Request, urlopen
 
 import aiohttp
 import pytest
@@ -83,6 +84,16 @@ def test_a_backup_of_a_recent_moment_scans_the_log_only_for_leases(start_store, 
     assert slkv(restored.url, "restore", tmp_path / "file").status == ExitStatus.OK
     assert (read_values(restored.url), scans.called) == ({"a": b"good"}, ttl_seconds is not None)
     assert len(restored.service.replica.store.leases.granted) == (ttl_seconds is not None)
+
+
+def test_a_backup_of_a_recent_moment_has_a_lease_without_keys_that_has_ended_since(start_store, slkv, tmp_path):
+    url = start_store().url
+    put(url, "a", "good")
+    with urlopen(f"{url}/v1/leases?ttl=600", b"") as answer:
+        lease = json.load(answer)["id"]
+    moment = take_moment()
+    urlopen(Request(f"{url}/v1/leases/{lease}", method="DELETE")).close()
+    assert slkv(url, "backup", tmp_path / "file", "--at", moment, "-o", "json").json()["leases"] == 1
 
 
 def test_the_history_of_a_key_includes_a_life_that_ended_before_the_history(start_store, slkv):

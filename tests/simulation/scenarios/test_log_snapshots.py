@@ -3,6 +3,9 @@
 import asyncio
 import base64
 import json
+from dataclasses import replace
+
+import pytest
 
 from sharedlogkv_replica.core.keys import SNAPSHOT_PREFIX
 from sharedlogkv_replica.core.records import Entry, entry_bound_bytes
@@ -15,6 +18,7 @@ from tests.simulation.scenarios.scenario import find_roles, scenario
 from tests.simulation.scenarios.test_encryption import give_keys
 from tests.simulation.scenarios.test_forged_records import read_answer
 from tests.simulation.scenarios.test_last_copy import get, post, put
+from tests.simulation.world.log import BROKER_HOST
 
 EAGER = SnapshotPace(min_changes=150, data_bytes=2000, size_factor=1000)
 COMPLETE = {"lastCopy": False, "complete": True, "detached": False}
@@ -358,3 +362,42 @@ async def test_a_replica_replays_at_once_if_the_log_has_lost_a_record_after_the_
     await asyncio.sleep(2)
     cold = await start_cold(store)
     assert (cold.logged(LOADED), (await cold.status())["start"]["seconds"] < 5) == ([], True)
+
+
+@story
+async def test_a_scan_for_a_past_state_waits_for_the_audit(store):
+    (leader, _), offsets = await start_old_store(store)
+    store.broker.compaction_lag_seconds = 3600
+    moment = format_time(store.broker.appended_ms)
+    await churn(leader, 5000, value="v" * 100)
+    await write_snapshot(store, leader)
+    store.broker.lose_between(offsets[0], list_offsets(store)[0] + 1)
+    cold = await start_cold(store)
+    with pytest.raises(AssertionError, match="LogDamaged"):
+        await read_answer(cold, f"/v1/past?at={moment}&prefix=")
+
+
+@story
+async def test_a_replica_starts_from_a_peer_while_the_leader_appends_a_snapshot_to_a_far_log(store):
+    (leader,), _ = await start_old_store(store, 1)
+    store.world.network.far[BROKER_HOST] = 0.1
+    await churn(leader, 3000, keys=3000, value="v" * 100)
+    await store.until(lambda: leader.app.replica.publisher.is_writing, "a snapshot")
+    new = store.add_replica()
+    await store.start()
+    assert (leader.app.replica.publisher.is_writing, (await new.status())["start"]["source"]) == (True, "peer")
+
+
+@story
+async def test_a_snapshot_gets_through_batches_that_are_full_of_writes(store):
+    store.broker.batch_limit_bytes = 40_000
+    (leader,), _ = await start_old_store(store, 1)
+    value = "v" * leader.app.replica.value_limit_bytes
+    leader.app.replica.publisher._pace = replace(EAGER, data_bytes=1 << 20)
+
+    async def write():
+        while len(leader.logged(WRITTEN)) < 2:
+            assert await put(leader, "large", value) == 204
+
+    async with asyncio.timeout(60):
+        await asyncio.gather(write(), write(), write())

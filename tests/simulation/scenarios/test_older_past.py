@@ -11,8 +11,8 @@ from sharedlogkv_replica.core.past.change_scan import ChangeScan
 from sharedlogkv_replica.core.past.past_scan import PastScan
 from sharedlogkv_replica.core.records import START, Entry
 from sharedlogkv_replica.core.times import format_time
+from sharedlogkv_replica.replication.commit.snapshot_publisher import SnapshotPace
 from sharedlogkv_replica.replication.start import exchange
-from sharedlogkv_replica.replication.start.publisher import SnapshotPace
 from sharedlogkv_replica.service import past
 from sharedlogkv_replica.service.past_search import PastSearch, Span
 from tests.integration.http.watch_stream import WatchStream

@@ -63,7 +63,7 @@ DECISIONS = {
     MapParts: Decision(
         "revisions compact_revision previous_compact_revision urls restore is_stop_recorded checkpoint_epoch lag "
         "superseded_records last_leader",
-        {TAIL: "last_record last_record_ms freshness snapshot_note"},
+        {TAIL: "last_record last_record_ms freshness snapshot_note last_lease_revision"},
     ),
     Store: Decision(
         "_map data_bytes key_sum leases own_records quotas",
@@ -77,7 +77,7 @@ DECISIONS = {
     ),
     Leases: Decision(
         "granted keys deletion_bytes orphans checkpoint_count sum grant_sum is_paused _index _index_by_user",
-        {PROCESS: "_quota_users timers garbage"},
+        {PROCESS: "_quota_users timers garbage changes"},
     ),
     Lease: Decision(
         "ttl_seconds user ends_when_empty remaining_seconds checkpoint_epoch clock_seconds quota source", {}

@@ -64,6 +64,7 @@ class Leases:
         deletion_bytes: for the same leases, the room that the deletions of their keys need in a batch.
         orphans: leases that have ended, and still have keys. A leader of version 1 (`LEADER_VERSION`) does not delete
             the keys that begin with a zero byte.
+        changes: number of the records that were applied.
         checkpoint_count: number of leases with a checkpoint.
         sum: the sum of the hashes of the granted leases.
         grant_sum: the same sum without their checkpoints.
@@ -77,7 +78,7 @@ class Leases:
         self.keys: Final[ShardedDict[LeaseId, list[bytes]]] = ShardedDict()
         self.deletion_bytes: Final[ShardedDict[LeaseId, int]] = ShardedDict()
         self.orphans: Final[dict[LeaseId, None]] = {}
-        self.checkpoint_count = 0
+        self.changes = self.checkpoint_count = 0
         self.sum: Final = RunningSum()
         self.grant_sum = 0
         self.timers: LeaseTimers | None = None
@@ -91,6 +92,7 @@ class Leases:
         """Apply a record whose key begins with `LEASE_KEY_PREFIX`."""
         lease_id, lease = parse_lease_key(key), None if value is None else decode_lease(value)
         previous = self.granted.pop(lease_id) if lease is None else self.granted.put(lease_id, lease)
+        self.changes += 1
         self._charge(previous, lease)
         if self.timers is not None and lease != previous:  # a repeated record says nothing about a keepalive
             self.timers.renewed.pop(lease_id, None)

@@ -17,13 +17,14 @@ with a record that says so (`core/revisions.py`).
 | The log has lost records (`core/lost_revisions.py`). | a skip; writes wait until the map has it |
 | The log lacks accounts or leases, or has displaced records (`recovery_writer.py`). | their records |
 | The log's summary of the deletions is getting old (`core/changes/deletions.py`). | a new summary |
-| The last batch had no room for its digest (`digest_writer.py`). | none: a heartbeat carries the digest |
+| The last batch had no room for its digest or a snapshot's record. | none: a heartbeat carries it |
 | Foreign records wait for a revision. | their rewrites, once in `REWRITE_INTERVAL_SECONDS` |
 | otherwise | the effects of the waiting writes |
 """
 
 import math
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Final
 
 from sharedlogkv_replica.aio import clock
@@ -40,7 +41,7 @@ from sharedlogkv_replica.core.control_records import (
 )
 from sharedlogkv_replica.core.leadership.ownership import first_revision_after_take_over
 from sharedlogkv_replica.core.lost_revisions import FILL_LIMIT_OFFSETS
-from sharedlogkv_replica.core.records import BARRIER, Entry, Offset, Revision
+from sharedlogkv_replica.core.records import BARRIER, Entry, Offset, Revision, entry_bound_bytes
 from sharedlogkv_replica.core.writes.batch_planner import BatchPlanner
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.writes.plan_locks import PlanLocks
@@ -73,6 +74,7 @@ class BatchBuilder:
         standbys: names of the standbys for the next batch header; empty if there is nothing new.
         barrier_entry: record of the next batch that has neither a term nor writes.
         digest_writer: adds digests to the batch headers.
+        snapshot_record: ends the next batch of a leader that has room for it (`snapshot_publisher.py`).
     """
 
     def __init__(
@@ -93,6 +95,8 @@ class BatchBuilder:
         self.standbys: tuple[str, ...] = ()
         self.barrier_entry = BARRIER
         self.digest_writer = DigestWriter(state, window)
+        self.snapshot_record: Entry | None = None
+        self._had_no_room = False  # for `snapshot_record`
         self._recovery_writer = RecoveryWriter(state, queue)
         self._plan_locks: PlanLocks | None = None
         self._batch_number = 0
@@ -139,7 +143,7 @@ class BatchBuilder:
             planner.entries.extend(self._fill_lost_offsets() if term is None else self._skip_lost_revisions(planner))
         elif is_writer and term is not None and not is_map_behind and (own := self._plan_own_records()):
             planner.add_own_records(own, repeats=bool(self._state.displacements.by_name))
-        elif term is not None and self.digest_writer.needs_heartbeat:
+        elif term is not None and (self.digest_writer.needs_heartbeat or self._had_no_room):
             is_due = True
         elif not is_map_behind:
             self._is_clients_turn = is_writer and term is not None and self._is_rewrite_due()
@@ -247,6 +251,14 @@ class BatchBuilder:
         self.standbys = ()
         growth_bytes = self._queue.record_growth_bytes * len(planner.entries)
         room_bytes = self._queue.batch_room_bytes + BATCH_HEADER_BYTES - growth_bytes
+        self._had_no_room = False
+        if self.snapshot_record is not None and (writes or not planner.entries):
+            room_bytes -= self._queue.record_growth_bytes
+            batch = [encode_control_record(header), *planner.entries, self.snapshot_record]
+            self._had_no_room = bool(writes) and sum([entry_bound_bytes(each) for each in batch]) > room_bytes
+            if not self._had_no_room:
+                planner.entries.append(self.snapshot_record)
+                header = replace(header, records=header.records + 1)
         header = self.digest_writer.add_to(header, planner.entries, room_bytes=room_bytes)
         entries = [encode_control_record(header), *planner.entries]
         return SentBatch(

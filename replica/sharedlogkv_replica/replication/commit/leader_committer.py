@@ -120,6 +120,7 @@ class LeaderCommitter(Committer):
         self._has_seen_no_fence = False
         self._heartbeat_term: Term | None = None  # None unless a heartbeat is due
         self._switch_term: Term | None = None  # None unless a switch is in flight or in doubt
+        self._snapshot_offset: asyncio.Future[Offset] | None = None  # of `BatchBuilder.snapshot_record`
 
     def attach_election(self, election: CommitterCallbacks) -> None:
         """Connect the committer to the election."""
@@ -209,6 +210,25 @@ class LeaderCommitter(Committer):
         self._set_switch_term(None)
         raise LogUnavailable(f"the log has not taken the switch: {self.failure}")
 
+    async def append_snapshot_record(self, record: Entry) -> Offset:
+        """Append `record` with the next writes, or else with a heartbeat, and return its offset. One call at a time.
+
+        Raises:
+            NoLeader: the term has ended, or a batch with the record has failed.
+        """
+        if self.term is None:
+            raise NoLeader(*_NOT_LEADING.args)
+        self._builder.snapshot_record, self._snapshot_offset = record, asyncio.get_running_loop().create_future()
+        self._wake.set()
+        return await self._snapshot_offset
+
+    def _end_snapshot_record(self, offset: Offset | None) -> None:
+        appended, self._snapshot_offset, self._builder.snapshot_record = self._snapshot_offset, None, None
+        if appended is not None and offset is None:
+            fail(appended, NoLeader("the term has ended, or the log has not taken a batch"))
+        elif appended is not None and offset is not None and not appended.done():
+            appended.set_result(offset)
+
     def _set_switch_term(self, term: Term | None) -> None:
         self._switch_term = term
         self._state.set_leaving(is_leaving=term is not None)
@@ -233,6 +253,7 @@ class LeaderCommitter(Committer):
     def end_term(self, reason: str) -> None:
         """Accept no more writes. Writes that were not sent yet fail with `NoLeader`."""
         self.term = self._heartbeat_term = None
+        self._end_snapshot_record(None)
         self._log.own_batches.withdraw()
         self._state.store.leases.stop_timers()
         self.queue.refusal = _NOT_LEADING
@@ -309,7 +330,7 @@ class LeaderCommitter(Committer):
             self._busy_since = None
 
     def _is_batch_due(self) -> bool:
-        return self._heartbeat_term is not None
+        return self._heartbeat_term is not None or self._snapshot_offset is not None
 
     def _lease_holds(self) -> bool:
         return self._election.read_lease_holds()
@@ -329,8 +350,9 @@ class LeaderCommitter(Committer):
         sent_at, upload_seconds = clock.monotonic(), self._find_upload_seconds(batch)
         if upload_seconds:
             self._election.on_upload(until=sent_at + min(upload_seconds, self._write_timeout_seconds))
+        last: Offset | None = None
         try:
-            await self._send(batch, sent_at=sent_at, is_leading=is_leading)
+            last = await self._send(batch, sent_at=sent_at, is_leading=is_leading)
         except (Fenced, OutcomeUnknown) as error:
             self._election.on_claim_lost(fenced=isinstance(error, Fenced))
         except APPEND_ERRORS as error:
@@ -342,6 +364,8 @@ class LeaderCommitter(Committer):
                 self._election.on_upload(until=clock.monotonic())
             self.heartbeats += not batch.writes
             self._election.on_batch_acknowledged(sent_at=sent_at)
+        if batch.entries[-1] is self._builder.snapshot_record:
+            self._end_snapshot_record(last)
 
     async def _wait_applied(self) -> None:
         """Wait until the map has applied the last batch, because the next plan depends on it.

@@ -8,7 +8,7 @@ from typing import Final
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import fail
 from sharedlogkv_replica.core.control_records import ControlRecord, UnreachableReport, encode_control_record
-from sharedlogkv_replica.core.records import Entry, Offset
+from sharedlogkv_replica.core.records import Offset
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.errors import LogRefused, LogUnavailable, RecordTooLarge, ReplicaError
 from sharedlogkv_replica.log.base import SharedLog
@@ -85,15 +85,12 @@ class PlainCommitter(Committer):
 
     def append_records(self, records: Sequence[ControlRecord]) -> "asyncio.Future[Offset]":
         """Append `records` before the next batch, even without a map. The future ends as for a barrier."""
-        return self.append_entries([encode_control_record(record) for record in records])
-
-    def append_entries(self, entries: Sequence[Entry]) -> "asyncio.Future[Offset]":
-        """Append entries with reserved keys, as `append_records` does."""
         appended: asyncio.Future[Offset] = asyncio.get_running_loop().create_future()
-        self._append_first(lambda: self._send_entries(entries, appended))
+        self._append_first(lambda: self._send_records(records, appended))
         return appended
 
-    async def _send_entries(self, entries: Sequence[Entry], appended: "asyncio.Future[Offset]") -> None:
+    async def _send_records(self, records: Sequence[ControlRecord], appended: "asyncio.Future[Offset]") -> None:
+        entries = [encode_control_record(record) for record in records]
         try:
             first = await self._log.append(entries, timeout_seconds=self.barrier_timeout_seconds)
         except APPEND_ERRORS as error:

@@ -1,7 +1,7 @@
 """Appends a snapshot to the log whenever this saves a cold start much. `start/log_donor.py` reads it.
 
-Only the leader writes. It appends without its claim, beside its batches, because the snapshot of a former leader does
-no harm. The records are small and have pauses between them, so that writes hardly wait.
+The leader adds the records to its own batches. Between them, they would delay its writes, and void its digests. The
+records are small and have pauses between them, so that writes hardly wait.
 
 Each digest names the newest whole snapshot (`SnapshotNote`). It also tells whether a replica has started from a
 snapshot since the last audit. Such a start would hide a loss among the older records, so the leader audits them.
@@ -24,7 +24,6 @@ from sharedlogkv_replica.core.snapshot.records import RecordCutter
 from sharedlogkv_replica.errors import NotReady, ReplicaError
 from sharedlogkv_replica.log.base import LogDescription
 from sharedlogkv_replica.replication.commit.leader_committer import LeaderCommitter
-from sharedlogkv_replica.replication.commit.plain_committer import PlainCommitter
 from sharedlogkv_replica.replication.start.donor import Donation, SnapshotDonor
 from sharedlogkv_replica.replication.start.exchange import SnapshotLabel, build_terms
 from sharedlogkv_replica.replication.state.map_parts import MapParts
@@ -43,13 +42,13 @@ class SnapshotPace:
 
     Attributes:
         min_changes: a snapshot must save the replay of this many changes, which takes up to half a second.
-        data_bytes: the bytes of a snapshot in one record.
+        data_bytes: the bytes of a snapshot in one record. The thinnest link takes less than a second for it.
         audit_seconds: time from the start of the leader's map to its audit. The clients come back meanwhile.
         size_factor: multiplies the size of the largest snapshot that is worth writing.
     """
 
     min_changes: float = 20_000
-    data_bytes: int = 48 << 10
+    data_bytes: int = 16 << 10
     audit_seconds: float = 300.0
     size_factor: float = 1.0
 
@@ -63,8 +62,7 @@ class Publisher:
 
     Args:
         donor: has the state, and knows whether it may be copied.
-        leader: tells whether this replica leads.
-        committer: appends the records.
+        leader: appends the records.
         pace: the limits.
         request_audit: called while the log awaits its audit.
 
@@ -79,14 +77,12 @@ class Publisher:
         self,
         donor: SnapshotDonor,
         leader: LeaderCommitter,
-        committer: PlainCommitter,
         pace: SnapshotPace,
         *,
         request_audit: Callable[[], None],
     ) -> None:
         self._donor = donor
         self._state = donor.state
-        self._committer = committer
         self._pace = pace
         self._leader = leader
         self._request_audit = request_audit
@@ -169,8 +165,10 @@ class Publisher:
         return offsets[0]
 
     async def _append_record(self, entry: Entry) -> Offset:
-        await asyncio.sleep(PAUSE_SECONDS)
         if refusal := self._find_refusal():
             raise NotReady(refusal)
         self.written_bytes += entry_bound_bytes(entry)
-        return await self._committer.append_entries([entry])
+        began_at = clock.monotonic()
+        offset = await self._leader.append_snapshot_record(entry)
+        await asyncio.sleep(max(PAUSE_SECONDS, clock.monotonic() - began_at))  # a thin link gets longer pauses
+        return offset

@@ -432,6 +432,7 @@ class AppliedState:
         """Take the position of the snapshot that was loaded."""
         self._update_is_restoring()
         self.parts.lag.observe_applied(position, 0)
+        self.parts.last_lease_revision = self.parts.revisions.revision
         self.evidence.is_replay = False
 
     def apply_own_batch(self, first: Offset, entries: Sequence[Entry], timestamp_ms: int) -> bool:
@@ -574,7 +575,11 @@ class AppliedState:
     def _apply_to_store(self, batch: Batch) -> tuple[list[tuple[Offset, ControlRecord]], list[Event]]:
         """Apply the batch to the store and its revision. Return its control records and its events."""
         store, revisions = self.store, self.parts.revisions
-        records_without_rev, repeated = store.records_without_rev, revisions.repeated
+        records_without_rev, repeated, lease_changes = (
+            store.records_without_rev,
+            revisions.repeated,
+            store.leases.changes,
+        )
         events: list[Event] = []
         for snapshot in self.open_snapshots:
             snapshot.preserve(batch.records)
@@ -582,6 +587,8 @@ class AppliedState:
         self.recorder.history.clock.observe(batch.origins)
         control_records = revisions.apply(own_records, batch.position, self.completeness.last_headers)
         self.parts.superseded_records.apply(own_records, control_records)
+        if store.leases.changes > lease_changes:
+            self.parts.last_lease_revision = revisions.revision
         changes = batch.records
         if events and revisions.repeated.stop > changes[0][0]:  # the batch has repeats
             changes, events = _drop_repeats(changes, events, control_records, repeated)

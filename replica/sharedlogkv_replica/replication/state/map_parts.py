@@ -29,6 +29,7 @@ class MapParts:
         last_leader: the replica with the newest claim; empty if there is none.
         checkpoint_epoch: tells a new leader which checkpoints of leases it may use.
         superseded_records: the older control records that a snapshot needs.
+        last_lease_revision: the leases may have changed up to this revision; -1 if they never have.
         snapshot_note: the state of the snapshots in the log.
         lag: how far the map is behind the log.
         freshness: the last time at which the map was complete.
@@ -45,6 +46,7 @@ class MapParts:
         self.last_leader = ""
         self.checkpoint_epoch = CheckpointEpoch()
         self.superseded_records = SupersededRecords()
+        self.last_lease_revision = Revision(-1)
         self.snapshot_note = NO_SNAPSHOT
         self.lag = LagMeter()
         self.freshness = Freshness()
