@@ -233,7 +233,7 @@ chaos: ## Kill, freeze and cut off replicas and brokers for half an hour (SECOND
 .PHONY: bench
 bench: export TESTBED_JAVA_OPTS =
 bench: export TESTBED_KAFKA_DEFAULTS = 1
-bench: ## Measure the figures of docs/performance.md, in about 30 minutes (ARGS="--baseline COMMIT")
+bench: ## Measure the figures of docs/performance.md, in about 40 minutes (ARGS="--baseline COMMIT")
 	$(PIPELINE) bench
 
 .PHONY: bench-operator

@@ -93,12 +93,12 @@ PUBLISHED: dict[str, Callable[[Site], Iterable[Figure]]] = {
     "peer-start-cpu": peer_start.measure_cpu,
     "backup": backup.measure,
     "encryption": encryption.measure,
+    **AGE,
     "kafka-cut": cut_off.measure,
     "broker-loss": broker_loss.measure,  # last, because it leaves brokers that are not warm
 }
 """The measurements behind docs/performance.md."""
 MEASUREMENTS = PUBLISHED | {
-    **AGE,
     "backup-delay": backup.measure_delay,
     "backup-large": backup.measure_large,
     "churn": footprint.measure_churn,

@@ -85,6 +85,11 @@ SECTIONS: Final[Mapping[str, Sequence[Row]]] = {
         Row("peer-start", "start with a million keys beside running servers"),
         Row("start-alone", "cold start with a million keys"),
     ),
+    "age": (
+        Row("age-start-old-etcd", "cold start with 1,000 keys after 3 million writes"),
+        Row("age-start-expired-etcd", "cold start with 1,000 keys after a million expired keys"),
+        Row("age-start-large-etcd", "cold start with 2 GiB"),
+    ),
     "kubernetes": (
         Row("kubernetes-create", "Kubernetes objects created by 64 clients"),
         Row("kubernetes-write-p50", "median time of a Kubernetes write"),
@@ -110,7 +115,21 @@ _ENCRYPTION: Final = (
     Row("encrypted-start", "cold start with a million keys"),
 )
 """The peer of these figures is a plain store, so they do not count as comparisons with etcd."""
-TABLES: Final = {**SECTIONS, "encryption": _ENCRYPTION}
+_AGE_COSTS: Final = {
+    Row("age-start-old", "cold start after 3 million writes"): "a young store",
+    Row("age-start-expired", "cold start after a million expired keys"): "a young store",
+    Row("age-undo-recent-cpu", "replica's CPU time for an undo to a recent moment"): "release 0.4",
+    Row("age-undo-recent", "`slkv undo` to a recent moment"): "release 0.4",
+    Row("age-undo-middle-cpu", "replica's CPU time for an undo to the middle of the log"): "release 0.4",
+    Row("age-undo-middle", "`slkv undo` to the middle of the log"): "release 0.4",
+    Row("age-bytes-old", "snapshots in the topic after 3 million writes"): "other records",
+    Row("age-bytes-expired", "snapshots in the topic after a million expired keys"): "other records",
+    Row("age-put", "p99 of a put while a snapshot is written"): "the time before",
+    Row("age-deletion", "longest turn of the event loop while 100,000 keys of 10 kB are deleted"): "release 0.4",
+    Row("age-backup", "`slkv backup` of 2 GiB"): "release 0.4",
+}
+"""The peer of each row."""
+TABLES: Final = {**SECTIONS, "encryption": _ENCRYPTION, "age-costs": tuple(_AGE_COSTS)}
 FLOORS: Final = {
     "1 broker, 1 server": ("append-1", "put-1-1-p50"),
     "3 brokers, 3 servers": ("append-3", "put-3-1-p50"),
@@ -178,6 +197,21 @@ def format_encryption(results: Document) -> str:
         for label, figure in found
     ]
     return format_table(("", "Encrypted", "Plain", "Ratio"), rows) if rows else "Not measured."
+
+
+def format_age_costs(results: Document) -> str:
+    """Return the table of old and large stores in which each row names its own peer."""
+    rows = [
+        (
+            row.label,
+            _format_side(figure, "our"),
+            f"{peer}: {_format_side(figure, 'peer')}" if figure["peer_runs"] else "",
+            _format_ratio(figure, _format_factor) if figure["peer_runs"] else "",
+        )
+        for row, peer in _AGE_COSTS.items()
+        if (figure := results["figures"].get(row.figure))
+    ]
+    return format_table(("", _OURS, "Compared with", "Ratio"), rows) if rows else "Not measured."
 
 
 def format_floor(results: Document) -> str:
@@ -314,6 +348,7 @@ def _fill(format_block: Callable[[Document], str]) -> str:
 BLOCKS: Final[Mapping[str, Callable[[], str]]] = {
     "headline": functools.partial(_fill, format_headline),
     "encryption": functools.partial(_fill, format_encryption),
+    "age-costs": functools.partial(_fill, format_age_costs),
     "floor": functools.partial(_fill, format_floor),
     "conditions": functools.partial(_fill, format_conditions),
     **{name: functools.partial(_fill, functools.partial(format_section, name)) for name in SECTIONS},

@@ -155,6 +155,15 @@ def test_one_table_is_published_beside_an_earlier_run_only_if_it_is_complete(tmp
     assert performance.format_conditions(both).endswith("encryption is from another run: 2000-02-02.")
 
 
+def test_each_row_on_age_names_its_peer_and_is_no_comparison_with_etcd(tmp_path):
+    put = summarize_runs([3.0], name="age-put", title="", unit="ms", our_note="no snapshot")
+    results = publish(tmp_path, compare("age-undo-recent", "s", (20, 0.3)), put)
+    undo_row, put_row = performance.format_age_costs(results).splitlines()[2:]
+    assert undo_row.endswith("| 0.30 s | release 0.4: 20 s | 0.015 |")
+    assert put_row.endswith("| 3.0 ms (no snapshot) |  |  |")
+    assert "0 of the [0 comparisons]" in performance.format_headline(results)
+
+
 @pytest.mark.parametrize("page", PAGES_WITH_FIGURES)
 def test_the_tables_show_the_published_results(page):
     text = (REPOSITORY / page).read_text()
