@@ -18,10 +18,13 @@ class Backlog:
     """Estimates the changes since the newest snapshot that compaction has not removed yet.
 
     A change fades with the time for which the log keeps it. So a store that changes slowly never gets a snapshot.
+
+    A start also reads the newest snapshot. So its `snapshot_bytes` count too, and a store that shrinks gets a new one.
     """
 
-    def __init__(self) -> None:
-        self._puts = self._deletions = self._put_bytes = 0.0
+    def __init__(self, snapshot_bytes: int = 0) -> None:
+        self._puts = self._deletions = 0.0
+        self._put_bytes = float(snapshot_bytes)
 
     def add(self, counts: ChangeCounts) -> None:
         """Add new changes."""

@@ -86,6 +86,7 @@ class Publisher:
         self._pace = pace
         self._leader = leader
         self._request_audit = request_audit
+        self._newest_bytes = 0  # of this replica's snapshot, until the next backlog begins
         self.snapshots = self.written_bytes = 0
         self.is_writing = False
 
@@ -109,7 +110,7 @@ class Publisher:
             )
             checked_at = now
             if parts.snapshot_note.offset > newest_offset:
-                backlog = Backlog()
+                backlog, self._newest_bytes = Backlog(self._newest_bytes), 0
             newest_offset = parts.snapshot_note.offset
             backlog.add(self._state.store.take_changes())
             is_settled_leader = self._leader.term is not None and now - began_at >= self._pace.audit_seconds
@@ -132,7 +133,7 @@ class Publisher:
         beginning = self._donor.find_beginning()
         if state.store.data_bytes > limit_bytes or beginning is None:
             return
-        terms, began_at, bytes_before = build_terms(self._donor.owner, beginning), clock.monotonic(), self.written_bytes
+        terms, began_at = build_terms(self._donor.owner, beginning), clock.monotonic()
         donation = Donation(state, self._donor.window, terms, history_bytes=HISTORY_BYTES)
         try:
             if donation.offer.size_bytes > limit_bytes:
@@ -140,15 +141,13 @@ class Publisher:
             self.is_writing = True
             offset = await self._append(donation, SnapshotLabel(terms, donation.offer, clock.unix_ms()))
         except ReplicaError as error:
-            backlog.spend(self.written_bytes - bytes_before)
+            backlog.spend(donation.sent_bytes)
             logger.info("gave up a snapshot in the log", extra={"detail": str(error)})
         else:
             parts.snapshot_note = parts.snapshot_note.merge(SnapshotNote(offset=offset))
             self.snapshots += 1
-            fields = {
-                "size_bytes": self.written_bytes - bytes_before,
-                "seconds": round(clock.monotonic() - began_at, 3),
-            }
+            self._newest_bytes = donation.sent_bytes
+            fields = {"size_bytes": donation.sent_bytes, "seconds": round(clock.monotonic() - began_at, 3)}
             logger.info("appended a snapshot to the log", extra={"offset": offset, **fields})
         finally:
             self.is_writing = False
