@@ -13,7 +13,7 @@ from sharedlogkv_replica.core.times import format_time
 from sharedlogkv_replica.replication.commit.snapshot_publisher import SnapshotPace
 from sharedlogkv_replica.replication.follow.cold_start import FIRST_PAUSE_SECONDS, PAUSE_SECONDS
 from sharedlogkv_replica.replication.start import exchange
-from tests.integration.http.watch_stream import changes_of, open_watch
+from tests.integration.http.watch_stream import WatchStream, changes_of, open_watch
 from tests.simulation.scenarios.scenario import find_roles, scenario
 from tests.simulation.scenarios.test_encryption import give_keys
 from tests.simulation.scenarios.test_forged_records import read_answer
@@ -401,3 +401,23 @@ async def test_a_snapshot_gets_through_batches_that_are_full_of_writes(store):
 
     async with asyncio.timeout(60):
         await asyncio.gather(write(), write(), write())
+
+
+@story
+async def test_an_older_state_with_a_leased_key_has_all_expiries_that_a_whole_scan_finds(store):
+    (leader,), _ = await start_old_store(store, 1)
+    await put(leader, "session?ttl=3600")
+    await write_snapshot(store, leader)
+    await asyncio.sleep(2)
+    await put(leader, "later")
+    revision = leader.app.replica.revision
+    await churn(leader, 5000, value="v" * 100)
+    await write_snapshot(store, leader)
+    found = []
+    for uses_snapshots in ("true", "false"):
+        client = await (await start_cold(store, **{"log-snapshots": uses_snapshots})).connect()
+        stream = WatchStream(client, await client.ask("GET", f"/v1/past?prefix=session&at={revision}"))
+        found.append([])
+        while (line := await stream.read_until(b"\n")) is not None:
+            found[-1] += json.loads(line).get("expiries", ())
+    assert found[0] == found[1] != []
