@@ -23,8 +23,8 @@ class Backlog:
     """
 
     def __init__(self, snapshot_bytes: int = 0) -> None:
-        self._puts = self._deletions = 0.0
-        self._put_bytes = float(snapshot_bytes)
+        self._puts = self._deletions = self._put_bytes = 0.0
+        self._snapshot_bytes = float(snapshot_bytes)
 
     def add(self, counts: ChangeCounts) -> None:
         """Add new changes."""
@@ -46,6 +46,7 @@ class Backlog:
         self._puts *= kept_share
         self._put_bytes *= kept_share
         self._deletions *= kept_share
+        self._snapshot_bytes *= kept_share
 
     @property
     def changes(self) -> float:
@@ -55,4 +56,5 @@ class Backlog:
     @property
     def snapshot_limit_bytes(self) -> float:
         """The size of the largest snapshot that is worth writing."""
-        return (self._put_bytes + _RECORD_BYTES * (self._puts + self._deletions)) / BYTES_PER_SNAPSHOT_BYTE
+        changed_bytes = self._put_bytes + _RECORD_BYTES * (self._puts + self._deletions)
+        return (self._snapshot_bytes + changed_bytes) / BYTES_PER_SNAPSHOT_BYTE

@@ -27,3 +27,7 @@ def test_a_failed_snapshot_is_charged_to_the_backlog():
     backlog.add(ChangeCounts(puts=1000, deletions=1000, put_bytes=940_000))
     backlog.spend(60_000)
     assert backlog.snapshot_limit_bytes == pytest.approx(40_000)
+
+
+def test_a_snapshot_alone_calls_for_no_further_one():
+    assert Backlog(10**9).changes == 0
