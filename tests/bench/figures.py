@@ -98,7 +98,7 @@ def compare_sides(runs: Runs[float], *, peer: str = ETCD, **fields: Any) -> Figu
 
 
 def compare_with_peer(runs: Runs[float], *, peer: str, **fields: Any) -> Figure:
-    """Return the figure of our runs against those of any side. The manual's table then shows this side as the peer."""
+    """Compare our runs with those of `peer`, which the manual's table then shows in its peer column."""
     return replace(compare_sides({OURS: runs[OURS], peer: runs[peer]}, peer=peer, **fields), peer_runs=runs[peer])
 
 

@@ -43,7 +43,7 @@ def time_starts(servers: Mapping[str, Server], *, keys: int, rounds: int) -> Run
 
 
 def compare_starts(runs: Runs[Start], *, peer: str, name: str, store: str, target: Target | None = None) -> Figure:
-    """Return the figure of our starts against those of one peer. The note is that of our slowest start."""
+    """Compare our start times with one peer's. The figure's note describes our slowest start."""
     return compare_with_peer(
         select(runs, lambda start: start.seconds),
         peer=peer,

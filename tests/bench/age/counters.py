@@ -64,7 +64,7 @@ def await_rest(replica: Replica) -> LogCounters:
 
 
 def compare_bytes(counters: LogCounters, *, name: str, store: str) -> Figure:
-    """Return the figure of the snapshots' bytes, against those of all other records."""
+    """Compare the bytes of the snapshots with the bytes of all other records."""
     ours, others = counters.snapshot_bytes / 1e6, (counters.appended_bytes - counters.snapshot_bytes) / 1e6
     return Figure(
         name=f"age-bytes-{name}",

@@ -1,4 +1,4 @@
-"""The history in memory answers for the moments that it has, and its answers equal those of a scan."""
+"""A past state that is read from the history in memory equals the state from a scan of the log."""
 
 import json
 import time

@@ -34,7 +34,7 @@ from sharedlogkv.client.past.pages import Page, join_origins, split_origins
 try:  # ISA-L writes the same format 5 to 20 times as fast. The client alone does not install it.
     from isal.isal_zlib import compressobj
 except ImportError:
-    from zlib import compressobj  # type: ignore[assignment]
+    from zlib import compressobj  # type: ignore[assignment] # the two signatures differ
 
 HEAD_BYTES: Final = 16 << 10
 """This much of a file contains its first line."""

@@ -8,8 +8,8 @@ from sharedlogkv_replica.core.storage.store import ChangeCounts
 BYTES_PER_SNAPSHOT_BYTE: Final = 10
 """A snapshot must replace this many times its own size. With base64, snapshots then add less than 15 % to the log."""
 
-_RECORD_BYTES: Final = 30  # of a change, beside its key and its value
-_BYTES_PER_CHANGE: Final = 4000  # a replay needs as long for this many bytes as for a small change
+_RECORD_BYTES: Final = 30  # the size of a record without its key and value
+_BYTES_PER_CHANGE: Final = 4000  # replaying this many bytes takes as long as replaying one small change
 _CLEANING_SECONDS: Final = 3600.0  # Kafka compacts only closed segments, and only once enough of them are dirty
 
 

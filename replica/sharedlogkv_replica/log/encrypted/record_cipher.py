@@ -155,7 +155,7 @@ class Decrypter:
         first_key: announces the other keys. With None, all of `Keyring.list_candidates` count.
         announced: the keys that the log is known to announce in records, by id, the newest last.
         used_keys: the keys of all authentic records so far, by id. The log may have lost their announcements.
-        presumed: the keys that only the folder vouches for, by id. They are not among `used_keys`.
+        presumed: keys that count only because they are in the key folder, by id. `used_keys` leaves them out.
         has_endorsed: True if a record since `begin_replay` has had an endorsement.
         is_behind_gap: True while a replay may have missed an announcement.
         has_guards: False if the log may lack a guard of its preamble.
